@@ -1,7 +1,8 @@
 //! The v1 instance API.
 
 use crate::common::{
-    LASTING, SOON, admin_list, deregister, host, list, listed, node, register, secs, turn, wait_listed,
+    LASTING, SOON, admin_list, deregister, grpc_subscribe, host, list, listed, node, register, secs, turn,
+    wait_listed,
 };
 use muster_tests::{Clock, Config, Node, Request, addr, encode, name};
 use serde_json::json;
@@ -282,6 +283,21 @@ fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
     assert_eq!(weight(&late), 1.0);
     // the one that came back in time keeps its overlay for good
     assert_eq!(weight(&quick), 5.0);
+}
+
+/// A change that has subscribers takes another way to its snapshot.
+#[test]
+fn n087_an_instance_that_restarts_under_the_eyes_of_a_subscriber_stays_disabled() {
+    let (s, ip) = (name("orders"), addr());
+    register(node(), &s, &ip, LASTING);
+    node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&enabled=false")).ok();
+    deregister(node(), &s, &ip, "");
+    let (clock, subscriber) = (Clock::start(), crate::common::client());
+    grpc_subscribe(&subscriber, &s);
+    register(node(), &s, &ip, LASTING);
+    clock.until(secs(72.0));
+    let shown = listed(node(), &s);
+    assert!(shown.is_empty(), "lost [enabled=false] of {shown:?}");
 }
 
 /// The same with a shorter life, to show that the setting is followed.

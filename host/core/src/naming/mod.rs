@@ -706,7 +706,7 @@ impl Naming {
         let seen = known.is_some_and(|known| known.ever_published);
         let snapshot = match known.and_then(|known| known.snapshot.clone()) {
             Some(snapshot) if !self.dirty.contains(service) => Some(snapshot),
-            _ => self.refresh(service),
+            _ => self.refresh(now, service),
         };
         let snapshot = snapshot.unwrap_or_else(|| self.nothing(service));
         if snapshot.instances.is_empty() && !seen && now < self.hold_until() {
@@ -724,23 +724,23 @@ impl Naming {
         Arc::new(ServiceSnapshot::empty(service.clone(), self.revision))
     }
 
-    /// Builds and publishes a snapshot.
-    fn refresh(&mut self, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
+    /// Builds and publishes a snapshot, and notes which overlays have an instance in it.
+    fn refresh(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.dirty.remove(service);
         self.revision += 1;
-        let snapshot = Arc::new(self.registry.snapshot(service, self.revision)?);
+        let snapshot = self.registry.snapshot(service, self.revision).map(Arc::new);
         if let Some(known) = self.registry.services.get_mut(service) {
-            known.snapshot = Some(snapshot.clone());
+            known.snapshot.clone_from(&snapshot);
         }
-        self.out.push(Effect::Publish(snapshot.clone()));
-        Some(snapshot)
+        self.find_orphan_overlays(now, service);
+        self.out.extend(snapshot.clone().map(Effect::Publish));
+        snapshot
     }
 
     /// What the steps since the last call lead to, in order. Snapshots are published before replies go out.
     pub fn effects(&mut self, now: Millis) -> Vec<Effect> {
         for service in std::mem::take(&mut self.dirty) {
-            self.refresh(&service);
-            self.find_orphan_overlays(now, &service);
+            self.refresh(now, &service);
         }
         if !self.flips.is_empty() {
             let (flips, turned) = std::mem::take(&mut self.flips).into_iter().unzip();

@@ -499,6 +499,22 @@ fn n086_n087_an_overlay_goes_60_s_after_its_instance_and_not_before() {
 }
 
 #[test]
+fn n087_an_overlay_stays_when_the_return_of_its_instance_is_pushed_at_once() {
+    let (mut node, client) = (node(), ClientId::Connection("1_x_1".into()));
+    let overlay = Some(Overlay { enabled: Some(false), ..Overlay::default() });
+    node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
+    node.subscribe("");
+    node.run_to(5_000);
+    // as in a node, where what is due is done in the turn of the request
+    node.step(|naming, now| {
+        naming.register(now, &client, &web(), at(80)).unwrap();
+        naming.tick(now);
+    });
+    node.run_to(200_000);
+    assert!(!node.published[&web()].instances[0].enabled);
+}
+
+#[test]
 fn n147_n148_an_empty_service_goes_after_60_s_and_its_metadata_60_s_later() {
     let mut node = node();
     node.propose(Command::CreateService { service: web(), metadata: ServiceMetadata::default() });
