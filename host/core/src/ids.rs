@@ -3,8 +3,11 @@
 use arcstr::ArcStr;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::collections::HashMap;
 use std::fmt;
-use std::hash::{BuildHasher, Hash, Hasher, RandomState};
+use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher, RandomState};
 use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
@@ -18,30 +21,72 @@ pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 pub const GROUP_SEPARATOR: &str = "@@";
 
 /// Identity of a service: namespace, group and name. Cheap to clone, to compare with a clone, and to look up.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct ServiceKey(Arc<Keyed>);
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq)]
 struct Keyed {
-    parts: Parts,
     /// made once: a registration looks its service up ten times
     hash: u64,
+    /// the namespace, and `group@@name` behind it
+    text: Box<str>,
+    /// where group and name begin
+    group: usize,
+    name: usize,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-struct Parts {
-    namespace: Box<str>,
-    group: Box<str>,
-    name: Box<str>,
+/// A key as it is stored, and as keys are sorted.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Parts<'a> {
+    #[serde(borrow)]
+    namespace: Cow<'a, str>,
+    #[serde(borrow)]
+    group: Cow<'a, str>,
+    #[serde(borrow)]
+    name: Cow<'a, str>,
 }
 
 /// Clients choose the names: nobody can tell which ones have the same hash.
 static HASHES: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-impl From<Parts> for ServiceKey {
-    fn from(parts: Parts) -> Self {
-        let hash = HASHES.hash_one(&parts);
-        Self(Arc::new(Keyed { parts, hash }))
+impl From<Parts<'_>> for ServiceKey {
+    fn from(Parts { namespace, group, name }: Parts<'_>) -> Self {
+        let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
+        let (group, name) = (namespace.len(), text.len() - name.len());
+        Self(Arc::new(Keyed { hash: HASHES.hash_one((group, &text)), text, group, name }))
+    }
+}
+
+/// Takes the hash that a [`ServiceKey`] has as it is, where another hasher would make a hash of it. For no other keys.
+#[derive(Debug, Default)]
+pub struct Prehashed(u64);
+
+impl Hasher for Prehashed {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = HASHES.hash_one((self.0, bytes));
+    }
+
+    fn write_u64(&mut self, hash: u64) {
+        self.0 = hash;
+    }
+}
+
+/// Something for each service.
+pub(crate) type ByService<T> = HashMap<ServiceKey, T, BuildHasherDefault<Prehashed>>;
+
+impl Ord for ServiceKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.parts().cmp(&other.parts())
+    }
+}
+
+impl PartialOrd for ServiceKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -53,7 +98,7 @@ impl Hash for ServiceKey {
 
 impl Serialize for ServiceKey {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.parts.serialize(serializer)
+        self.parts().serialize(serializer)
     }
 }
 
@@ -81,22 +126,31 @@ impl ServiceKey {
 
     /// The namespace id, `public` unless named.
     pub fn namespace(&self) -> &str {
-        &self.0.parts.namespace
+        &self.0.text[..self.0.group]
     }
 
     /// The group, `DEFAULT_GROUP` unless named.
     pub fn group(&self) -> &str {
-        &self.0.parts.group
+        &self.0.text[self.0.group..self.0.name - GROUP_SEPARATOR.len()]
     }
 
     /// The bare name.
     pub fn name(&self) -> &str {
-        &self.0.parts.name
+        &self.0.text[self.0.name..]
     }
 
     /// `group@@name`, the form that HTTP v1 and instances use.
+    pub fn as_grouped(&self) -> &str {
+        &self.0.text[self.0.group..]
+    }
+
+    /// The same, copied.
     pub fn grouped(&self) -> String {
-        [self.group(), GROUP_SEPARATOR, self.name()].concat()
+        self.as_grouped().to_owned()
+    }
+
+    fn parts(&self) -> Parts<'_> {
+        Parts { namespace: self.namespace().into(), group: self.group().into(), name: self.name().into() }
     }
 }
 
@@ -147,7 +201,7 @@ pub enum ClientId {
 impl ClientId {
     /// The client of `ip:port` that holds ephemeral (or persistent) instances.
     pub fn address(ip: &str, port: u16, ephemeral: bool) -> Self {
-        Self::Address { address: format!("{ip}:{port}").into(), ephemeral }
+        Self::Address { address: [ip, ":", itoa::Buffer::new().format(port)].concat().into(), ephemeral }
     }
 
     /// Whether what it publishes is ephemeral.
@@ -224,6 +278,16 @@ mod tests {
     fn n006_n007_group_and_namespace_are_part_of_the_identity() {
         assert_ne!(ServiceKey::new("", "G1", "orders"), ServiceKey::new("", "G2", "orders"));
         assert_ne!(ServiceKey::new("a", "G1", "orders"), ServiceKey::new("b", "G1", "orders"));
+    }
+
+    #[test]
+    fn keys_are_told_apart_and_sorted_by_their_parts() {
+        let keys = [("a", "b", "c@@d"), ("a", "b@@c", "d"), ("a", "bz", "d"), ("ab", "z", "d")];
+        let keys = keys.map(|(namespace, group, name)| ServiceKey::new(namespace, group, name));
+        assert!(keys.windows(2).all(|two| two[0] != two[1] && two[0].cmp(&two[1]).is_lt()));
+        let stored = r#"{"namespace":"a","group":"b@@c","name":"d"}"#;
+        assert_eq!(serde_json::to_string(&keys[1]).unwrap(), stored);
+        assert_eq!(serde_json::from_str::<ServiceKey>(stored).unwrap(), keys[1]);
     }
 
     #[test]

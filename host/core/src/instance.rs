@@ -4,11 +4,8 @@ use crate::ids::{self, ServiceKey};
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
-/// Metadata: sorted, so that equal maps encode to equal bytes.
-pub type Metadata = BTreeMap<String, String>;
+pub use crate::metadata::Metadata;
 
 /// How often a client sends beats, in milliseconds. Source: Nacos `Constants.DEFAULT_HEART_BEAT_INTERVAL`.
 pub const BEAT_INTERVAL: Millis = Millis::from_secs(5);
@@ -26,6 +23,9 @@ pub const KEY_BEAT_TIMEOUT: &str = "preserved.heart.beat.timeout";
 pub const KEY_DELETE_TIMEOUT: &str = "preserved.ip.delete.timeout";
 /// Metadata key that selects how an instance id is made: `simple` or `snowflake`.
 pub const KEY_ID_GENERATOR: &str = "preserved.instance.id.generator";
+
+/// Ip, port and cluster.
+pub(crate) type Place<'a> = (&'a str, u16, &'a str);
 
 /// An instance as its client published it (or, in a snapshot, with the operator's overlay on top).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ pub struct Instance {
     /// whether it lives only as long as its client
     pub ephemeral: bool,
     /// free key/value pairs
-    pub metadata: Arc<Metadata>,
+    pub metadata: Metadata,
     /// an id that the client chose or a generator made; none means the simple one
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<ArcStr>,
@@ -62,7 +62,7 @@ impl Instance {
             healthy: true,
             enabled: true,
             ephemeral: true,
-            metadata: Arc::default(),
+            metadata: Metadata::new(),
             id: None,
         }
     }
@@ -77,6 +77,11 @@ impl Instance {
         }
     }
 
+    /// What tells it from the others of its service, and what lists are sorted by.
+    pub(crate) fn place(&self) -> Place<'_> {
+        (&self.ip, self.port, &self.cluster)
+    }
+
     /// `ip:port`, the key of its client.
     pub fn address(&self) -> String {
         format!("{}:{}", self.ip, self.port)
@@ -84,14 +89,15 @@ impl Instance {
 
     /// `ip:port:cluster`, the key of its overlay. Source: Nacos `InstancePublishInfo.genMetadataId`.
     pub fn metadata_id(&self) -> String {
-        format!("{}:{}:{}", self.ip, self.port, self.cluster)
+        [&self.ip, itoa::Buffer::new().format(self.port), &self.cluster].join(":")
     }
 
     /// The id shown to clients: its own, or `ip#port#cluster#group@@service`.
     pub fn instance_id(&self, service: &ServiceKey) -> String {
         match &self.id {
             Some(id) => id.to_string(),
-            None => format!("{}#{}#{}#{}", self.ip, self.port, self.cluster, service.grouped()),
+            None => [&self.ip, itoa::Buffer::new().format(self.port), &self.cluster, service.as_grouped()]
+                .join("#"),
         }
     }
 
@@ -131,7 +137,7 @@ pub struct Overlay {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<f64>,
     /// put over the published metadata: may override keys, never removes them
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
     pub metadata: Metadata,
 }
 
@@ -158,9 +164,8 @@ impl Overlay {
         seen.enabled = self.enabled.unwrap_or(seen.enabled);
         seen.weight = self.weight.unwrap_or(seen.weight);
         if !self.metadata.is_empty() {
-            let merged = Arc::make_mut(&mut seen.metadata);
             let shown = self.metadata.iter().filter(|(key, _)| *key != KEY_CHECKED);
-            merged.extend(shown.map(|(k, v)| (k.clone(), v.clone())));
+            seen.metadata = instance.metadata.iter().chain(shown).collect();
         }
         seen
     }
@@ -171,7 +176,7 @@ mod tests {
     use super::*;
 
     fn with(key: &str, value: &str) -> Instance {
-        let metadata = Arc::new(Metadata::from([(key.into(), value.into())]));
+        let metadata = Metadata::from([(key.into(), value.into())]);
         Instance { metadata, ..Instance::new("10.0.0.5", 8080) }
     }
 
@@ -196,9 +201,9 @@ mod tests {
             ..Overlay::default()
         };
         let seen = overlay.apply(&published);
-        assert_eq!(seen.metadata["zone"], "b");
-        assert_eq!(seen.metadata["x"], "1");
-        assert_eq!(published.metadata["zone"], "a");
+        assert_eq!(seen.metadata.get("zone"), Some("b"));
+        assert_eq!(seen.metadata.get("x"), Some("1"));
+        assert_eq!(published.metadata.get("zone"), Some("a"));
         assert_eq!(Overlay::default().apply(&published), published);
     }
 }

@@ -13,6 +13,7 @@ pub mod fuzzy;
 pub mod health;
 pub mod ids;
 pub mod instance;
+mod metadata;
 pub mod naming;
 pub mod network;
 pub mod persist;

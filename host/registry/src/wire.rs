@@ -38,7 +38,7 @@ struct Host<'a> {
 }
 
 impl<'a> Host<'a> {
-    fn new(instance: &'a Instance, service: &ServiceKey, grouped: &'a str, all_healthy: bool) -> Self {
+    fn new(instance: &'a Instance, service: &'a ServiceKey, all_healthy: bool) -> Self {
         let healthy = instance.healthy || all_healthy;
         Self {
             instance_id: instance.instance_id(service),
@@ -49,7 +49,7 @@ impl<'a> Host<'a> {
             enabled: instance.enabled,
             ephemeral: instance.ephemeral,
             cluster_name: &instance.cluster,
-            service_name: grouped,
+            service_name: service.as_grouped(),
             metadata: &instance.metadata,
             instance_heart_beat_interval: instance.beat_interval(),
             instance_heart_beat_time_out: instance.beat_timeout(),
@@ -65,7 +65,7 @@ fn generator(metadata: &Metadata) -> Option<&str> {
     if metadata.is_empty() {
         return Some(SIMPLE);
     }
-    metadata.get(KEY_ID_GENERATOR).map(String::as_str)
+    metadata.get(KEY_ID_GENERATOR)
 }
 
 /// Instances of one service as a JSON array.
@@ -80,10 +80,9 @@ pub struct Hosts<'a> {
 
 impl Serialize for Hosts<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let grouped = self.service.grouped();
         let mut sequence = serializer.serialize_seq(Some(self.instances.len()))?;
         for instance in self.instances {
-            sequence.serialize_element(&Host::new(instance, self.service, &grouped, self.all_healthy))?;
+            sequence.serialize_element(&Host::new(instance, self.service, self.all_healthy))?;
         }
         sequence.end()
     }
@@ -129,17 +128,16 @@ pub struct Head<'a> {
 impl Head<'_> {
     /// Writes `{"name":…,"hosts":`; what [`hosts`] writes follows. Pushes by UDP leave `groupName` out.
     pub fn write(&self, with_group: bool, out: &mut Vec<u8>) {
-        let grouped = self.service.grouped();
-        self.write_named(&grouped, with_group, &grouped, out);
+        self.write_named(self.service.as_grouped(), with_group, out);
     }
 
     /// As [`Head::write`], with the bare name that gRPC clients want (N022).
     pub fn write_bare(&self, out: &mut Vec<u8>) {
-        self.write_named(self.service.name(), true, &self.service.grouped(), out);
+        self.write_named(self.service.name(), true, out);
     }
 
     /// By hand and not through a struct: this is most of the work of answering a query.
-    fn write_named(&self, name: &str, with_group: bool, grouped: &str, out: &mut Vec<u8>) {
+    fn write_named(&self, name: &str, with_group: bool, out: &mut Vec<u8>) {
         field(out, b"{\"name\":", name);
         if with_group {
             field(out, b",\"groupName\":", self.service.group());
@@ -149,7 +147,7 @@ impl Head<'_> {
         field(out, b",\"lastRefTime\":", &self.last_ref_time);
         out.extend_from_slice(b",\"checksum\":\"\",\"allIPs\":false,\"allIps\":false");
         field(out, b",\"reachProtectionThreshold\":", &self.protected);
-        field(out, b",\"valid\":true,\"dom\":", grouped);
+        field(out, b",\"valid\":true,\"dom\":", self.service.as_grouped());
         out.extend_from_slice(b",\"hosts\":");
     }
 }
@@ -213,7 +211,7 @@ mod tests {
 
     #[test]
     fn the_id_generator_is_left_out_when_metadata_names_none() {
-        let metadata = |key: &str| Arc::new(Metadata::from([(key.to_owned(), "snowflake".to_owned())]));
+        let metadata = |key: &str| Metadata::from_iter([(key, "snowflake")]);
         let with = |key| Instance { metadata: metadata(key), ..Instance::new("10.0.0.5", 8080) };
         assert_eq!(encoded(with("zone"), false)["hosts"][0].get("instanceIdGenerator"), None);
         assert_eq!(encoded(with(KEY_ID_GENERATOR), false)["hosts"][0]["instanceIdGenerator"], "snowflake");

@@ -77,7 +77,7 @@ pub(crate) fn hold(count: usize) -> anyhow::Result<()> {
 
 fn register(naming: &mut Naming, index: usize) -> anyhow::Result<()> {
     let metadata: Metadata = serde_json::from_str(METADATA)?;
-    let instance = Instance { metadata: Arc::new(metadata), ..Instance::new(&node::address(index), 8080) };
+    let instance = Instance { metadata, ..Instance::new(&node::address(index), 8080) };
     let client = ClientId::address(&instance.ip, instance.port, true);
     let service = ServiceKey::new("", "", &format!("orders-{}", index / PER_SERVICE));
     naming.register(Millis(0), &client, &service, instance)?;

@@ -301,7 +301,7 @@ fn job(id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) -
         group: service.group().to_owned(),
         service: service.name().to_owned(),
         cluster: instance.cluster.to_string(),
-        metadata: instance.metadata.iter().map(|(k, v)| (k.clone(), v.clone())).collect(),
+        metadata: instance.metadata.to_vec(),
     };
     Box::new(ProbeJob {
         id,

@@ -1,12 +1,13 @@
 //! What silence leads to: unhealthy, removed, forgotten.
 
 use super::distro::Word;
-use super::registry::{Alarm, Client, Heard, Sign};
+use super::registry::{Alarm, Client, Heard, Pulse, Sign};
 use super::{Effect, Naming, Timer};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::persist::{Command, RowKey};
 use crate::time::Millis;
+use std::collections::{BTreeMap, HashSet};
 
 /// A client without publications is forgotten after this silence, in milliseconds.
 /// Source: Nacos `EphemeralIpPortClientManager` (the delete timeout).
@@ -51,15 +52,24 @@ impl Naming {
 
     /// Starts the beat timer of a publication, or moves it forward when its times became shorter.
     pub(super) fn expect_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+        let pulse = self.registry.publication(client, service).and_then(|known| known.pulse());
+        self.expect_beat_by(now, client, service, pulse);
+    }
+
+    /// The same for who has just had the publication in hand: finding it again is what takes longer in a large service.
+    pub(super) fn expect_beat_by(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        pulse: Option<Pulse>,
+    ) {
         if !matches!(client, ClientId::Address { ephemeral: true, .. }) || !self.judges(client) {
             return;
         }
-        let Some(publication) = self.registry.publication(client, service) else { return };
-        let Some(instance) = publication.instances.first().cloned() else { return };
-        let last = publication.beat.at();
-        let armed = publication.beat_due.time();
+        let Some(Pulse { instance, last, armed }) = pulse else { return };
         let due = self.beat_deadline(now, last, service, &instance);
-        if armed.is_none_or(|armed| armed > due || armed < now)
+        if armed.time().is_none_or(|armed| armed > due || armed < now)
             && let Some(publication) = self.registry.publication(client, service)
         {
             publication.beat_due = Alarm::at(due);
@@ -199,10 +209,21 @@ impl Naming {
         let Some(overlays) = self.registry.overlays.get(service) else { return };
         let snapshot = self.registry.services.get(service).and_then(|s| s.snapshot.as_ref());
         let instances = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
-        let present: std::collections::HashSet<String> = instances.map(|i| i.metadata_id()).collect();
-        for id in overlays.keys() {
-            let row = RowKey::Overlay(service.clone(), id.clone());
-            if present.contains(id) {
+        let present: HashSet<String> = instances.map(|i| i.metadata_id()).collect();
+        let all = overlays.keys().map(|id| (id.clone(), present.contains(id))).collect();
+        self.note_overlays(now, service, all);
+    }
+
+    /// The same for these overlays, each with whether its instance is there.
+    pub(super) fn note_overlays(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        overlays: BTreeMap<String, bool>,
+    ) {
+        for (id, is_present) in overlays {
+            let row = RowKey::Overlay(service.clone(), id);
+            if is_present {
                 self.orphans.remove(&row);
             } else {
                 self.orphans.entry(row).or_insert(now);

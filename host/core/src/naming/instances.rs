@@ -1,40 +1,106 @@
-//! The instances of a service as readers see them, in pieces: a list shares with the one before it all pieces in which nothing
-//! changed. So what a change copies grows with the root of their number, and not with the number.
+//! The instances of a service as readers see them, in a B-tree that is never changed: a list shares with the one before it all
+//! nodes but those on the way to what is new. So a change copies some fifty pointers in a service of 20,000, and ten in one of ten.
 
-use crate::instance::Instance;
-use std::cmp::Ordering;
-use std::ops::Index;
+use crate::instance::{Instance, Place};
+use std::ops::Range;
 use std::sync::Arc;
 
-/// Below this many instances it saves nothing to make pieces shorter.
-const SHORTEST: usize = 32;
-
-/// Instances of a piece in a list of this length; one that has grown to twice as many is divided. A change copies a piece and the
-/// list of pieces: together they are shortest where neither is longer than the other.
-fn piece_length(len: usize) -> usize {
-    len.isqrt().max(SHORTEST)
-}
+/// Entries of a node; one with more is divided. Short nodes are not joined: they go when they are empty.
+const WIDEST: usize = 16;
 
 /// Sorted by ip, port and cluster, each of which is there once.
 #[derive(Clone, Debug, Default)]
 pub struct Instances {
-    /// none is empty
-    pieces: Vec<Arc<Vec<Arc<Instance>>>>,
+    root: Node,
     len: usize,
 }
 
-fn order(a: &Instance, b: &Instance) -> Ordering {
-    (&a.ip, a.port, &a.cluster).cmp(&(&b.ip, b.port, &b.cluster))
+/// Only a leaf that is the root may be empty.
+#[derive(Clone, Debug)]
+enum Node {
+    Leaf(Arc<[Arc<Instance>]>),
+    Branch(Arc<[Node]>),
+}
+
+impl Default for Node {
+    fn default() -> Self {
+        Self::Leaf(Arc::default())
+    }
+}
+
+/// `all` with `new` in place of those at `gone`.
+fn spliced<T: Clone>(all: &[T], gone: Range<usize>, new: impl IntoIterator<Item = T>) -> Arc<[T]> {
+    all[..gone.start].iter().cloned().chain(new).chain(all[gone.end..].iter().cloned()).collect()
+}
+
+/// Where the instance at `place` is in a leaf; empty, and where it belongs, if there is none.
+fn among(instances: &[Arc<Instance>], place: Place<'_>) -> Range<usize> {
+    instances.binary_search_by(|one| one.place().cmp(&place)).map_or_else(|at| at..at, |at| at..at + 1)
+}
+
+/// Which of the children of a branch `place` belongs to.
+fn below(children: &[Node], place: Place<'_>) -> usize {
+    children[1..].partition_point(|child| child.first().place() <= place)
+}
+
+impl Node {
+    fn width(&self) -> usize {
+        match self {
+            Self::Leaf(instances) => instances.len(),
+            Self::Branch(children) => children.len(),
+        }
+    }
+
+    fn first(&self) -> &Instance {
+        match self {
+            Self::Leaf(instances) => &instances[0],
+            Self::Branch(children) => children[0].first(),
+        }
+    }
+
+    fn halves(&self) -> [Self; 2] {
+        let half = self.width() / 2;
+        [0..half, half..self.width()].map(|part| match self {
+            Self::Leaf(instances) => Self::Leaf(instances[part].into()),
+            Self::Branch(children) => Self::Branch(children[part].into()),
+        })
+    }
+
+    fn get(&self, place: Place<'_>) -> Option<&Arc<Instance>> {
+        match self {
+            Self::Leaf(instances) => instances[among(instances, place)].first(),
+            Self::Branch(children) => children[below(children, place)].get(place),
+        }
+    }
+
+    /// A copy with `new` at `place`, which may be empty or too wide; and what was there.
+    fn with(&self, place: Place<'_>, new: Option<Arc<Instance>>) -> (Self, Option<Arc<Instance>>) {
+        match self {
+            Self::Leaf(instances) => {
+                let at = among(instances, place);
+                (Self::Leaf(spliced(instances, at.clone(), new)), instances[at].first().cloned())
+            }
+            Self::Branch(children) => {
+                let at = below(children, place);
+                let (child, former) = children[at].with(place, new);
+                let children = match child.width() {
+                    0 => spliced(children, at..at + 1, []),
+                    1..=WIDEST => spliced(children, at..at + 1, [child]),
+                    _ => spliced(children, at..at + 1, child.halves()),
+                };
+                (Self::Branch(children), former)
+            }
+        }
+    }
 }
 
 impl Instances {
-    /// Of those that are at one place the first stays; answers whether there were any.
-    pub(super) fn of(mut all: Vec<Arc<Instance>>) -> (Self, bool) {
-        let given = all.len();
-        all.sort_by(|a, b| order(a, b));
-        all.dedup_by(|a, b| order(a, b).is_eq());
-        let hides = all.len() < given;
-        (all.into(), hides)
+    /// Of those that are at one place the first stays. The second list has the places where there were several.
+    pub(super) fn of(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
+        all.sort_by(|a, b| a.place().cmp(&b.place()));
+        let places = all.chunk_by(|a, b| a.place() == b.place());
+        let nth = |at: usize| places.clone().filter_map(|here| here.get(at)).cloned().collect();
+        (nth(0), nth(1))
     }
 
     /// How many there are.
@@ -49,76 +115,38 @@ impl Instances {
 
     /// All, in order.
     pub fn iter(&self) -> Iter<'_> {
-        Iter { pieces: self.pieces.iter(), piece: [].iter(), left: self.len }
+        let mut iter = Iter { branches: Vec::new(), leaf: [].iter(), left: self.len };
+        iter.enter(&self.root);
+        iter
     }
 
-    /// These without `gone` and with `new`. None where one of `gone` is not here, or a place is taken: then somebody else has an
-    /// instance there, too, and all have to be looked at.
-    pub(super) fn with<'a>(
-        &self,
-        gone: impl Iterator<Item = &'a Arc<Instance>>,
-        new: impl Iterator<Item = &'a Arc<Instance>>,
-    ) -> Option<Self> {
-        let mut next = self.clone();
-        for instance in gone {
-            let (piece, at) = next.find(instance).ok()?;
-            if !Arc::ptr_eq(&next.pieces[piece][at], instance) {
-                return None;
-            }
-            next.remove(piece, at);
-        }
-        for instance in new {
-            let (piece, at) = next.find(instance).err()?;
-            next.insert(piece, at, instance.clone());
-        }
-        // What many removals have left is put together again.
-        let most = 8 + 4 * next.len / piece_length(next.len);
-        Some(if next.pieces.len() > most { next.iter().cloned().collect::<Vec<_>>().into() } else { next })
+    pub(super) fn get(&self, place: Place<'_>) -> Option<&Arc<Instance>> {
+        self.root.get(place)
     }
 
-    /// Piece and place of what is where `instance` is, or of where it belongs.
-    fn find(&self, instance: &Instance) -> Result<(usize, usize), (usize, usize)> {
-        let before =
-            |piece: &Arc<Vec<Arc<Instance>>>| piece.last().is_some_and(|last| order(last, instance).is_lt());
-        let piece = self.pieces.partition_point(before);
-        match self.pieces.get(piece) {
-            Some(all) => match all.binary_search_by(|one| order(one, instance)) {
-                Ok(at) => Ok((piece, at)),
-                Err(at) => Err((piece, at)),
-            },
-            None => Err((piece.saturating_sub(1), self.pieces.last().map_or(0, |last| last.len()))),
+    /// Puts `new`, or nothing, at its `place`; answers what was there.
+    pub(super) fn put(&mut self, place: Place<'_>, new: Option<Arc<Instance>>) -> Option<Arc<Instance>> {
+        self.len += usize::from(new.is_some());
+        let (mut root, former) = self.root.with(place, new);
+        self.len -= usize::from(former.is_some());
+        while let Node::Branch(children) = &root
+            && let [only] = &**children
+        {
+            root = only.clone();
         }
-    }
-
-    fn remove(&mut self, piece: usize, at: usize) {
-        let all = Arc::make_mut(&mut self.pieces[piece]);
-        all.remove(at);
-        self.len -= 1;
-        if all.is_empty() {
-            self.pieces.remove(piece);
-        }
-    }
-
-    fn insert(&mut self, piece: usize, at: usize, instance: Arc<Instance>) {
-        self.len += 1;
-        let Some(all) = self.pieces.get_mut(piece) else {
-            return self.pieces.push(Arc::new(vec![instance]));
-        };
-        let all = Arc::make_mut(all);
-        all.insert(at, instance);
-        let half = piece_length(self.len);
-        if all.len() >= 2 * half {
-            let second = all.split_off(half);
-            self.pieces.insert(piece + 1, Arc::new(second));
-        }
+        self.root = if root.width() > WIDEST { Node::Branch(root.halves().into()) } else { root };
+        former
     }
 }
 
 /// Has to be sorted, without two at one place.
 impl From<Vec<Arc<Instance>>> for Instances {
     fn from(all: Vec<Arc<Instance>>) -> Self {
-        let pieces = all.chunks(piece_length(all.len())).map(|piece| Arc::new(piece.to_vec()));
-        Self { pieces: pieces.collect(), len: all.len() }
+        let mut level: Vec<Node> = all.chunks(WIDEST).map(|some| Node::Leaf(some.into())).collect();
+        while level.len() > 1 {
+            level = level.chunks(WIDEST).map(|some| Node::Branch(some.into())).collect();
+        }
+        Self { root: level.pop().unwrap_or_default(), len: all.len() }
     }
 }
 
@@ -134,21 +162,6 @@ impl PartialEq for Instances {
     }
 }
 
-impl Index<usize> for Instances {
-    type Output = Arc<Instance>;
-
-    /// Goes through the pieces.
-    fn index(&self, mut at: usize) -> &Arc<Instance> {
-        let mut pieces = self.pieces.iter();
-        loop {
-            match pieces.next() {
-                Some(piece) if at >= piece.len() => at -= piece.len(),
-                piece => return &piece.map_or(&[][..], |piece| piece)[at],
-            }
-        }
-    }
-}
-
 impl<'a> IntoIterator for &'a Instances {
     type Item = &'a Arc<Instance>;
     type IntoIter = Iter<'a>;
@@ -161,9 +174,19 @@ impl<'a> IntoIterator for &'a Instances {
 /// See [`Instances::iter`].
 #[derive(Clone, Debug)]
 pub struct Iter<'a> {
-    pieces: std::slice::Iter<'a, Arc<Vec<Arc<Instance>>>>,
-    piece: std::slice::Iter<'a, Arc<Instance>>,
+    /// what is left of each, from the root down
+    branches: Vec<std::slice::Iter<'a, Node>>,
+    leaf: std::slice::Iter<'a, Arc<Instance>>,
     left: usize,
+}
+
+impl<'a> Iter<'a> {
+    fn enter(&mut self, node: &'a Node) {
+        match node {
+            Node::Leaf(instances) => self.leaf = instances.iter(),
+            Node::Branch(children) => self.branches.push(children.iter()),
+        }
+    }
 }
 
 impl<'a> Iterator for Iter<'a> {
@@ -171,11 +194,14 @@ impl<'a> Iterator for Iter<'a> {
 
     fn next(&mut self) -> Option<&'a Arc<Instance>> {
         loop {
-            if let Some(instance) = self.piece.next() {
+            if let Some(instance) = self.leaf.next() {
                 self.left -= 1;
                 return Some(instance);
             }
-            self.piece = self.pieces.next()?.iter();
+            match self.branches.last_mut()?.next() {
+                Some(node) => self.enter(node),
+                None => drop(self.branches.pop()),
+            }
         }
     }
 
@@ -190,6 +216,15 @@ impl ExactSizeIterator for Iter<'_> {}
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
+
+    impl std::ops::Index<usize> for Instances {
+        type Output = Arc<Instance>;
+
+        fn index(&self, at: usize) -> &Arc<Instance> {
+            self.iter().nth(at).unwrap()
+        }
+    }
 
     fn at(port: u16) -> Arc<Instance> {
         Arc::new(Instance::new("127.0.0.1", port))
@@ -198,49 +233,45 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-        /// Removals and additions of a few at a time, in a list of many pieces, against a plain list.
+        /// Whole stretches come and go, so that nodes of all levels do; in the end all go.
         #[test]
-        fn a_list_that_is_changed_equals_one_that_is_made_anew(
-            count in 0_u16..2_000,
-            changes in proptest::collection::vec(proptest::collection::vec(0_u16..3_000, 1..40), 1..20),
+        fn a_list_that_is_changed_equals_a_map(
+            count in 0_u16..1_000,
+            changes in proptest::collection::vec((0_u16..1_000, 1_u16..400, any::<bool>()), 1..12),
         ) {
-            let mut plain: Vec<Arc<Instance>> = (0..count).map(at).collect();
-            let mut list = Instances::from(plain.clone());
-            for ports in changes {
-                let (mut gone, mut new) = (Vec::new(), Vec::new());
-                for port in ports {
-                    match plain.binary_search_by_key(&port, |one| one.port) {
-                        Ok(place) if !new.iter().any(|one| Arc::ptr_eq(one, &plain[place])) => gone.push(plain.remove(place)),
-                        Ok(_) => {}
-                        Err(place) => {
-                            new.push(at(port));
-                            plain.insert(place, new[new.len() - 1].clone());
-                        }
-                    }
+            let mut map: BTreeMap<u16, _> = (0..count).map(|port| (port, at(port))).collect();
+            let mut list: Instances = map.values().cloned().collect();
+            for (first, length, come) in changes.into_iter().chain([(0, 1_400, false), (7, 1, true)]) {
+                let (before, had) = (list.clone(), map.clone());
+                for one in (first..first + length).map(at) {
+                    prop_assert_eq!(list.get(one.place()), map.get(&one.port));
+                    let former = if come { map.insert(one.port, one.clone()) } else { map.remove(&one.port) };
+                    prop_assert_eq!(list.put(one.place(), come.then(|| one.clone())), former);
                 }
-                list = list.with(gone.iter(), new.iter()).expect("each place is taken once");
-                prop_assert!(list.iter().eq(&plain) && list.len() == plain.len());
-                prop_assert!(list.pieces.iter().all(|piece| !piece.is_empty() && piece.len() < 2 * piece_length(3_000)));
-                prop_assert!(plain.iter().enumerate().all(|(place, one)| Arc::ptr_eq(&list[place], one)));
+                prop_assert!(list.iter().map(Arc::as_ptr).eq(map.values().map(Arc::as_ptr)));
+                prop_assert_eq!(list.len(), map.len());
+                prop_assert!(before.iter().eq(had.values()), "readers keep what they have");
             }
         }
     }
 
     #[test]
     fn what_did_not_change_is_shared() {
-        let before = Instances::from((0..10_000).map(at).collect::<Vec<_>>());
-        let after = before.with([&before[5_000]].into_iter(), [at(20_000)].iter()).unwrap();
-        let pieces =
-            before.pieces.iter().filter(|piece| !after.pieces.iter().any(|other| Arc::ptr_eq(piece, other)));
-        assert_eq!((pieces.count(), after.len()), (2, 10_000));
+        let mut before = Instances::default();
+        for one in (0..10_000).map(at) {
+            before.put(one.place(), Some(one.clone()));
+        }
+        let mut after = before.clone();
+        after.put(at(5_000).place(), None);
+        let copied = after.iter().filter(|one| Arc::strong_count(one) > 1).count();
+        assert!((1..WIDEST).contains(&copied), "{copied}");
     }
 
     #[test]
-    fn where_two_have_the_same_place_all_have_to_be_looked_at() {
-        let list = Instances::from(vec![at(1), at(2)]);
-        assert_eq!(list.with([].iter(), [at(2)].iter()), None);
-        assert_eq!(list.with([at(2)].iter(), [].iter()), None, "not the same one");
-        assert_eq!(list.with([at(3)].iter(), [].iter()), None);
-        assert!(Instances::of(vec![at(2), at(1), at(2)]).1);
+    fn of_several_at_one_place_the_first_is_shown() {
+        let first = at(2);
+        let (shown, contested) = Instances::of(vec![first.clone(), at(1), at(2), at(2)]);
+        assert!(shown.iter().eq(&[at(1), at(2)]) && Arc::ptr_eq(&shown[1], &first));
+        assert!(contested.iter().eq(&[at(2)]));
     }
 }

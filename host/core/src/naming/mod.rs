@@ -6,6 +6,7 @@
 
 mod checks;
 mod distro;
+mod draft;
 mod effect;
 mod expire;
 mod history;
@@ -35,7 +36,7 @@ pub use view::{Counters, Explanation, PublisherView};
 
 use crate::audit::Altered;
 use crate::health::{Profile, Rules};
-use crate::ids::{ClientId, ServiceKey};
+use crate::ids::{ByService, ClientId, ServiceKey};
 use crate::instance::{Instance, KEY_ID_GENERATOR, Overlay};
 use crate::persist::{Change, Command, HealthFlip, MetadataEdit, Row, RowKey};
 use crate::service::{CheckerSettings, ClusterSettings};
@@ -47,7 +48,7 @@ use distro::{Distro, Word};
 use probe::Probes;
 use push::{Push, Pushes};
 use registry::{Alarm, Publication, Registry};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Time after a start for providers to come back, in milliseconds: SDKs look for a server that went away after at
@@ -176,7 +177,7 @@ pub struct Naming {
     wheel: Wheel<Timer>,
     pushes: Pushes,
     probes: Probes,
-    checks: HashMap<ServiceKey, BTreeMap<String, Arc<Check>>>,
+    checks: ByService<BTreeMap<String, Arc<Check>>>,
     dirty: BTreeSet<ServiceKey>,
     flips: Vec<(HealthFlip, Altered)>,
     /// what checks found and overlays say, by service
@@ -212,7 +213,7 @@ impl Naming {
             switches: Arc::default(),
             wheel: Wheel::default(),
             pushes: Pushes::default(),
-            checks: HashMap::new(),
+            checks: ByService::default(),
             dirty: BTreeSet::new(),
             flips: Vec::new(),
             found: BTreeMap::new(),
@@ -252,44 +253,40 @@ impl Naming {
         service: &ServiceKey,
         instances: Vec<Instance>,
     ) -> Result<(), RegisterError> {
+        let service = &self.registry.own(service);
         self.admit(service, true)?;
-        let former = self.registry.publication(client, service);
-        let known: Vec<Arc<Instance>> = former.map(|p| p.instances.to_vec()).unwrap_or_default();
+        let former = self.registry.publication(client, service).cloned();
+        let known = former.as_ref().map_or(&[][..], |former| &former.instances);
+        let ids = known.iter().rev().filter(|one| one.id.is_some());
+        let ids: BTreeMap<_, _> = ids.map(|one| ((one.ip.as_str(), one.port), one)).collect();
         let mut named = Vec::with_capacity(instances.len());
         for instance in instances {
+            let kept = ids.get(&(instance.ip.as_str(), instance.port)).map(|one| Arc::clone(one));
             let instance = Instance { ephemeral: true, ..instance };
-            let kept = known.iter().find(|k| k.ip == instance.ip && k.port == instance.port);
-            named.push(Arc::new(self.with_id(now, service, instance, kept)?));
+            named.push(Arc::new(self.with_id(now, service, instance, kept.as_ref())?));
         }
-        self.put_ephemeral(now, client, service, named, &known);
-        Ok(())
-    }
-
-    fn put_ephemeral(
-        &mut self,
-        now: Millis,
-        client: &ClientId,
-        service: &ServiceKey,
-        instances: Vec<Arc<Instance>>,
-        known: &[Arc<Instance>],
-    ) {
-        let changed = instances != known;
         self.see(now, client);
-        let service = &self.registry.own(service);
-        if changed {
-            let mut publication = Publication::new(now, instances);
-            if let Some(former) = self.registry.publication(client, service) {
-                (publication.beat_due, publication.target) = (former.beat_due, former.target);
+        let pulse = if named == known {
+            self.registry.publication(client, service).and_then(|same| {
+                same.hear(now);
+                same.pulse()
+            })
+        } else {
+            let (beat_due, target) =
+                former.map(|former| (former.beat_due, former.target)).unwrap_or_default();
+            let publication = Publication { beat_due, target, ..Publication::new(now, named) };
+            let pulse = self.registry.publish(now, client, service, true, publication);
+            // Without stored metadata no cluster has a checker.
+            if target.is_some() || self.registry.metadata.contains_key(service) {
+                self.aim(now, client, service);
             }
-            self.registry.publish(now, client, service, true, publication);
-            self.aim(now, client, service);
             self.changed(now, service);
-        } else if let Some(publication) = self.registry.publication(client, service) {
-            publication.hear(now);
-        }
+            pulse
+        };
         // Also when nothing changed: a deregistration through another node may be on its way here.
         self.wrote(now, client, service, Word::Client);
-        self.expect_beat(now, client, service);
+        self.expect_beat_by(now, client, service, pulse);
+        Ok(())
     }
 
     /// Takes what `client` has in `service` out; nothing happens when there is nothing.
@@ -331,15 +328,17 @@ impl Naming {
         };
         publication.hear(now);
         let interval = publication.instances.first().and_then(|i| own_interval(i)).unwrap_or(default);
-        let is_well = publication.is(true);
-        if !is_well && self.registry.turn(&client, service, true) {
+        if publication.is(true) {
+            let pulse = publication.pulse();
+            self.heard(now, &client, service);
+            self.expect_beat_by(now, &client, service, pulse);
+        } else {
+            self.registry.turn(&client, service, true);
             self.changed(now, service);
             self.wrote(now, &client, service, Word::Node);
-        } else {
-            self.heard(now, &client, service);
+            self.expect_beat(now, &client, service);
         }
         self.see(now, &client);
-        self.expect_beat(now, &client, service);
         Ok(BeatReply { known: true, interval })
     }
 
@@ -563,7 +562,7 @@ impl Naming {
 
     /// Shorter times in an overlay have to be noticed before the timer that the longer ones set.
     fn rearm_for(&mut self, overlay: &Overlay, service: &ServiceKey, metadata_id: &str) {
-        if overlay.metadata.keys().any(|key| key.starts_with("preserved.")) {
+        if overlay.metadata.iter().any(|(key, _)| key.starts_with("preserved.")) {
             let Some((address, _)) = metadata_id.rsplit_once(':') else { return };
             let client = ClientId::Address { address: address.into(), ephemeral: true };
             if let Some(publication) = self.registry.publication(&client, service) {
@@ -627,7 +626,7 @@ impl Naming {
         if instance.id.is_some() {
             return Ok(instance);
         }
-        match instance.metadata.get(KEY_ID_GENERATOR).map_or("simple", String::as_str) {
+        match instance.metadata.get(KEY_ID_GENERATOR).unwrap_or("simple") {
             "simple" => Ok(instance),
             "snowflake" => {
                 let suffix = format!("#{}#{}", instance.cluster, service.grouped());
@@ -728,18 +727,19 @@ impl Naming {
     fn refresh(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.dirty.remove(service);
         self.revision += 1;
-        let snapshot = self.registry.snapshot(service, self.revision).map(Arc::new);
-        if let Some(known) = self.registry.services.get_mut(service) {
-            known.snapshot.clone_from(&snapshot);
+        let moved = self.registry.moved(service);
+        let snapshot = self.registry.snapshot(service, self.revision);
+        match moved {
+            Some(moved) => self.note_overlays(now, service, moved),
+            None => self.find_orphan_overlays(now, service),
         }
-        self.find_orphan_overlays(now, service);
         self.out.extend(snapshot.clone().map(Effect::Publish));
         snapshot
     }
 
     /// What the steps since the last call lead to, in order. Snapshots are published before replies go out.
     pub fn effects(&mut self, now: Millis) -> Vec<Effect> {
-        for service in std::mem::take(&mut self.dirty) {
+        while let Some(service) = self.dirty.pop_first() {
             self.refresh(now, &service);
         }
         if !self.flips.is_empty() {

@@ -1,17 +1,17 @@
 //! Who published what: publications by service, and by client which services they are in. Changed together.
 
+use super::draft::{Draft, Overlays, seen};
 use super::effect::{Subscription, TargetId};
-use super::instances::Instances;
 use super::published::Published;
 use super::remembered::Remembered;
 use super::services::Services;
 use super::snapshot::ServiceSnapshot;
-use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, Overlay};
+use crate::ids::{ByService, ClientId, ServiceKey};
+use crate::instance::Instance;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::hash::Hash;
+use std::hash::{BuildHasher, Hash};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ impl Alarm {
 }
 
 /// What one client has in one service.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Publication {
     pub instances: Published,
     /// last registration or beat
@@ -76,10 +76,23 @@ pub(super) struct Publication {
     pub target: Option<TargetId>,
 }
 
+/// See [`Publication::pulse`].
+pub(super) struct Pulse {
+    pub instance: Arc<Instance>,
+    /// last registration or beat
+    pub last: Millis,
+    pub armed: Alarm,
+}
+
 impl Publication {
     pub(super) fn new(now: Millis, instances: Vec<Arc<Instance>>) -> Self {
         let (instances, beat) = (instances.into(), Sign::new(now, Heard::Here));
         Self { instances, beat, beat_due: Alarm::default(), target: None }
+    }
+
+    /// What its beat timer goes by; none without an instance.
+    pub(super) fn pulse(&self) -> Option<Pulse> {
+        Some(Pulse { instance: self.instances.first()?.clone(), last: self.beat.at(), armed: self.beat_due })
     }
 
     /// Its client spoke to this node.
@@ -102,40 +115,16 @@ pub(super) struct Service {
     /// whether anybody has published since this node started
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
-    stale: Stale,
+    /// none where the next list has to be made anew
+    draft: Option<Draft>,
 }
 
 impl Service {
-    /// `client` had these instances, and has others now, or none.
-    fn touch(&mut self, client: &ClientId, former: impl FnOnce() -> Vec<Arc<Instance>>) {
-        if self.snapshot.is_none() {
-            return; // everything is new in it
-        }
-        let of = &mut self.stale.of;
-        if of.len() >= MOST_TOUCHED {
-            self.stale.whole = true;
-            of.clear();
-        }
-        if !self.stale.whole && !of.contains_key(client) {
-            of.insert(client.clone(), former());
-        }
+    /// A client has `new` in place of `gone`.
+    fn follow(&mut self, gone: &[Arc<Instance>], new: &[Arc<Instance>], overlays: Option<&Overlays>) {
+        self.draft.take_if(|draft| !draft.follow(gone, new, overlays));
     }
 }
-
-/// What of a service its snapshot does not show yet.
-#[derive(Debug, Default)]
-struct Stale {
-    /// perhaps everything
-    whole: bool,
-    /// Two of its clients have an instance at the same place, and only that of one is shown: a change of either may show the
-    /// other one.
-    hides: bool,
-    /// what these clients have now; with the instances that they had when the snapshot was made
-    of: BTreeMap<ClientId, Vec<Arc<Instance>>>,
-}
-
-/// Clients of which that is remembered: with more it is as quick to look at all.
-const MOST_TOUCHED: usize = 1_024;
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -180,12 +169,12 @@ impl Client {
 
 #[derive(Debug, Default)]
 pub(super) struct Registry {
-    pub services: HashMap<ServiceKey, Service>,
+    pub services: ByService<Service>,
     pub clients: HashMap<ClientId, Client>,
-    pub subscribers: HashMap<ServiceKey, BTreeMap<ClientId, Arc<Subscription>>>,
+    pub subscribers: ByService<BTreeMap<ClientId, Arc<Subscription>>>,
     /// stored metadata, also of services that are gone for now
-    pub metadata: HashMap<ServiceKey, Arc<ServiceMetadata>>,
-    pub overlays: HashMap<ServiceKey, BTreeMap<String, Overlay>>,
+    pub metadata: ByService<Arc<ServiceMetadata>>,
+    pub overlays: ByService<Overlays>,
     /// services without publishers, for the cleaner
     pub empty: HashSet<ServiceKey>,
     /// instances that are shown without being registered
@@ -204,7 +193,7 @@ impl Registry {
             empty_since: Some(now),
             ever_published: false,
             snapshot: None,
-            stale: Stale::default(),
+            draft: None,
         })
     }
 
@@ -218,7 +207,7 @@ impl Registry {
     /// The service has to be looked at as a whole: overlays, or what is remembered of it, have changed.
     pub(super) fn review(&mut self, key: &ServiceKey) {
         if let Some(service) = self.services.get_mut(key) {
-            service.stale.whole = true;
+            service.draft = None;
         }
     }
 
@@ -240,7 +229,7 @@ impl Registry {
 
     /// Gives back the room of what has gone, once most of it is unused.
     pub(super) fn give_back(&mut self) {
-        fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V>) {
+        fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
             if map.len() < map.capacity() / 4 {
                 map.shrink_to(map.len() * 2);
             }
@@ -250,7 +239,7 @@ impl Registry {
         shrink(&mut self.subscribers);
     }
 
-    /// Puts a publication in place of the former one, which is given back.
+    /// Puts a publication in place of the former one; answers what its beat timer goes by.
     pub(super) fn publish(
         &mut self,
         now: Millis,
@@ -258,7 +247,7 @@ impl Registry {
         key: &ServiceKey,
         ephemeral: bool,
         mut publication: Publication,
-    ) -> Option<Publication> {
+    ) -> Option<Pulse> {
         let was_remembered = self.remembered.has(key);
         let twins = if ephemeral {
             self.remembered.returned(id, key, &publication.instances)
@@ -266,34 +255,33 @@ impl Registry {
             self.remembered.drop_service(key);
             Vec::new()
         };
-        let service = self.service(now, key, ephemeral);
+        if self.service(now, key, ephemeral).empty_since.take().is_some() {
+            self.empty.remove(key);
+        }
+        let (service, overlays) = (self.services.get_mut(key)?, self.overlays.get(key));
         // What was remembered is not shown among persistent ones.
-        service.stale.whole |= was_remembered && !ephemeral;
-        service.empty_since = None;
+        service.draft.take_if(|_| was_remembered && !ephemeral);
         service.ever_published = true;
         let other = service.publications.values().next().and_then(|other| other.instances.first());
         if let Some(other) = other {
             publication.instances.iter_mut().filter_map(Arc::get_mut).for_each(|new| new.share(other));
         }
+        let (new, pulse) = (publication.instances.clone(), publication.pulse());
         let former = service.publications.insert(id.clone(), publication);
-        let had = former.as_ref().map_or(&[][..], |former| &former.instances);
-        if twins.is_empty() {
-            service.touch(id, || had.to_vec());
-        } else {
-            // The client may have been touched already, without them.
-            service.stale.whole |= service.stale.of.contains_key(id);
-            service.touch(id, || had.iter().cloned().chain(twins).collect());
+        service.follow(&twins, &[], overlays);
+        service.follow(former.as_ref().map_or(&[], |former| &former.instances), &new, overlays);
+        let (client, is_new) = self.client(now, id);
+        if is_new || former.is_none() {
+            client.services.insert(key);
         }
-        self.empty.remove(key);
-        self.client(now, id).0.services.insert(key);
-        former
+        pulse
     }
 
     /// Takes a publication out.
     pub(super) fn unpublish(&mut self, now: Millis, id: &ClientId, key: &ServiceKey) -> Option<Publication> {
         let service = self.services.get_mut(key)?;
         let former = service.publications.remove(id)?;
-        service.touch(id, || former.instances.to_vec());
+        service.follow(&former.instances, &[], self.overlays.get(key));
         if service.publications.is_empty() {
             service.empty_since = Some(now);
             self.empty.insert(key.clone());
@@ -307,16 +295,15 @@ impl Registry {
     /// Gives all instances of a publication this health; answers whether that changed anything.
     pub(super) fn turn(&mut self, id: &ClientId, key: &ServiceKey, healthy: bool) -> bool {
         let Some(service) = self.services.get_mut(key) else { return false };
-        let Some(publication) = service.publications.get(id).filter(|known| !known.is(healthy)) else {
+        let Some(publication) = service.publications.get_mut(id).filter(|known| !known.is(healthy)) else {
             return false;
         };
-        let former = publication.instances.to_vec();
-        if let Some(publication) = service.publications.get_mut(id) {
-            for instance in publication.instances.iter_mut().filter(|one| one.healthy != healthy) {
-                Arc::make_mut(instance).healthy = healthy;
-            }
+        let former = publication.instances.clone();
+        for instance in publication.instances.iter_mut().filter(|one| one.healthy != healthy) {
+            Arc::make_mut(instance).healthy = healthy;
         }
-        service.touch(id, || former);
+        let new = publication.instances.clone();
+        service.follow(&former, &new, self.overlays.get(key));
         true
     }
 
@@ -326,50 +313,29 @@ impl Registry {
 
     /// `instance` as readers see it.
     pub(super) fn seen(&self, key: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
-        let overlay = self.overlays.get(key).and_then(|all| all.get(&instance.metadata_id()));
-        overlay.map_or_else(|| instance.clone(), |overlay| Arc::new(overlay.apply(instance)))
+        seen(self.overlays.get(key), instance)
     }
 
-    /// A fresh snapshot of a service.
-    pub(super) fn snapshot(&mut self, key: &ServiceKey, revision: u64) -> Option<ServiceSnapshot> {
-        let (instances, hides) = match self.patched(key) {
-            Some(instances) => (instances, false),
-            None => self.collected(key)?,
+    /// Overlays whose instance came (true) or went since this was asked last; none where that may be so of any.
+    pub(super) fn moved(&mut self, key: &ServiceKey) -> Option<BTreeMap<String, bool>> {
+        Some(std::mem::take(&mut self.services.get_mut(key)?.draft.as_mut()?.moved))
+    }
+
+    /// A fresh snapshot of a service: all instances, overlays on, also remembered ones.
+    pub(super) fn snapshot(&mut self, key: &ServiceKey, revision: u64) -> Option<Arc<ServiceSnapshot>> {
+        let of = |draft: &Draft, ephemeral| {
+            let (metadata, instances) = (self.metadata.get(key).cloned(), draft.instances.clone());
+            Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances })
         };
-        let service = self.services.get_mut(key);
-        let ephemeral = service.as_ref().is_none_or(|service| service.ephemeral);
-        if let Some(service) = service {
-            service.stale = Stale { hides, ..Stale::default() };
-        }
-        let metadata = self.metadata.get(key).cloned();
-        Some(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances })
-    }
-
-    /// The last list with what has changed since; none where that is not all that there is to look at.
-    fn patched(&self, key: &ServiceKey) -> Option<Instances> {
-        let service = self.services.get(key)?;
-        let (before, stale) = (service.snapshot.as_ref()?, &service.stale);
-        if stale.whole || stale.hides || self.overlays.contains_key(key) {
-            return None;
-        }
-        let now = stale.of.keys().filter_map(|client| service.publications.get(client));
-        before.instances.with(stale.of.values().flatten(), now.flat_map(|known| known.instances.iter()))
-    }
-
-    /// All instances, overlays on, also remembered ones; and whether there are some that are not shown.
-    fn collected(&self, key: &ServiceKey) -> Option<(Instances, bool)> {
-        let service = self.services.get(key);
-        if service.is_none() && !self.remembered.has(key) {
-            return None;
-        }
-        let ephemeral = service.is_none_or(|service| service.ephemeral);
-        let published =
-            service.into_iter().flat_map(|s| s.publications.values()).flat_map(|p| p.instances.iter());
-        let published = published.chain(self.remembered.of(key).filter(|_| ephemeral));
-        Some(Instances::of(match self.overlays.get(key) {
-            None => published.cloned().collect(),
-            Some(_) => published.map(|instance| self.seen(key, instance)).collect(),
-        }))
+        let (remembered, overlays) = (self.remembered.of(key), self.overlays.get(key));
+        let Some(service) = self.services.get_mut(key) else {
+            return self.remembered.has(key).then(|| of(&Draft::of(remembered, overlays), true));
+        };
+        let draft = service.draft.get_or_insert_with(|| {
+            let published = service.publications.values().flat_map(|known| known.instances.iter());
+            Draft::of(published.chain(remembered.filter(|_| service.ephemeral)), overlays)
+        });
+        Some(service.snapshot.insert(of(draft, service.ephemeral)).clone())
     }
 }
 

@@ -163,7 +163,7 @@ impl ServiceSnapshot {
 
     /// The instance at `ip:port` in `cluster`.
     pub fn find(&self, ip: &str, port: u16, cluster: &str) -> Option<&Arc<Instance>> {
-        self.instances.iter().find(|i| &*i.ip == ip && i.port == port && &*i.cluster == cluster)
+        self.instances.get((ip, port, cluster))
     }
 }
 

@@ -146,7 +146,7 @@ fn at(port: u16) -> Instance {
 
 fn with(port: u16, pairs: &[(&str, &str)]) -> Instance {
     let metadata: Metadata = pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-    Instance { metadata: Arc::new(metadata), ..at(port) }
+    Instance { metadata, ..at(port) }
 }
 
 fn node() -> Node {
@@ -296,7 +296,7 @@ fn n104_a_beat_changes_neither_weight_nor_metadata() {
     node.register(Instance { weight: 3.0, ..at(80) });
     node.beat(80, Some(Instance { weight: 9.0, ..with(80, &[("a", "b")]) }));
     let shown = &node.published[&web()].instances[0];
-    assert_eq!((shown.weight, shown.metadata.len()), (3.0, 0));
+    assert_eq!((shown.weight, shown.metadata.iter().count()), (3.0, 0));
 }
 
 #[test]
@@ -354,9 +354,10 @@ fn what_instances_say_alike_is_kept_once() {
         node.register(with(port, &[("version", if port == 82 { "2" } else { "1" })]));
     }
     let shown = &node.published[&web()].instances;
-    assert!(Arc::ptr_eq(&shown[0].metadata, &shown[1].metadata));
+    let kept_at = |at: usize| shown[at].metadata.get("version").unwrap().as_ptr();
+    assert_eq!(kept_at(0), kept_at(1));
     assert!(ArcStr::ptr_eq(&shown[0].cluster, &shown[2].cluster));
-    assert_eq!(shown[2].metadata["version"], "2");
+    assert_eq!(shown[2].metadata.get("version"), Some("2"));
 }
 
 #[test]

@@ -70,7 +70,7 @@ impl Naming {
         let code = code.filter(|_| is_asked_for());
         let overlays = self.registry.overlays.get(service);
         let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
-        let is_shown = overlay.is_some_and(|overlay| overlay.metadata.contains_key(KEY_WARNING));
+        let is_shown = overlay.is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some());
         let edit = match code {
             Some(code) if !is_shown => MetadataEdit::Put(Metadata::from([(KEY_WARNING.into(), code.into())])),
             None if is_shown => MetadataEdit::Remove(vec![KEY_WARNING.into()]),

@@ -117,8 +117,13 @@ pub(super) fn edited<R: Rows>(
     for id in metadata_ids {
         let (key, mut overlay) = overlay_row(rows, service, id)?;
         match edit {
-            MetadataEdit::Put(pairs) => overlay.metadata.extend(pairs.clone()),
-            MetadataEdit::Remove(keys) => overlay.metadata.retain(|key, _| !keys.contains(key)),
+            MetadataEdit::Put(pairs) => {
+                overlay.metadata = overlay.metadata.iter().chain(pairs.iter()).collect()
+            }
+            MetadataEdit::Remove(keys) => {
+                let stays = |(key, _): &(&str, &str)| keys.iter().all(|gone| gone != key);
+                overlay.metadata = overlay.metadata.iter().filter(stays).collect();
+            }
         }
         changes.insert(key, Row::Overlay(overlay));
     }
@@ -231,7 +236,10 @@ mod tests {
         rows.run(&patch(Some(false), None, Some(Metadata::from([("a".into(), "1".into())]))));
         rows.run(&patch(None, Some(5.0), None));
         let (_, overlay) = overlay_row(&rows, &service(), id).unwrap();
-        assert_eq!((overlay.enabled, overlay.weight, overlay.metadata.len()), (Some(false), Some(5.0), 1));
+        assert_eq!(
+            (overlay.enabled, overlay.weight, overlay.metadata.iter().count()),
+            (Some(false), Some(5.0), 1)
+        );
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! Reading what SDKs of many languages write: a null counts as left out, a number may be written as text and the
 //! other way round. Source: Nacos reads with Jackson, which does the same.
 
+use muster_core::Metadata;
+use serde::Deserialize;
 use serde::de::{Deserializer, Error, Visitor};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// Text; a number or a truth value counts as its own text, null as "".
@@ -35,11 +36,15 @@ pub fn yes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error>
 }
 
 /// A map of texts; null counts as empty, and so does a null in it.
-pub fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    #[derive(serde::Deserialize)]
+pub fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::Error> {
+    #[derive(Deserialize)]
     struct One(#[serde(deserialize_with = "text")] String);
-    let map: Option<BTreeMap<String, One>> = serde::Deserialize::deserialize(deserializer)?;
-    Ok(map.unwrap_or_default().into_iter().map(|(key, One(value))| (key, value)).collect())
+    #[derive(Deserialize)]
+    struct All(#[serde(deserialize_with = "all")] Metadata);
+    fn all<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::Error> {
+        Metadata::read(deserializer, |One(value)| Some(value))
+    }
+    Ok(Option::deserialize(deserializer)?.map(|All(all)| all).unwrap_or_default())
 }
 
 struct Text;
@@ -144,7 +149,6 @@ impl Visitor<'_> for Flag {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde::Deserialize;
 
     #[derive(Debug, Deserialize, PartialEq)]
     struct All {
@@ -159,7 +163,7 @@ mod tests {
         #[serde(deserialize_with = "yes")]
         yes: bool,
         #[serde(deserialize_with = "texts")]
-        texts: BTreeMap<String, String>,
+        texts: Metadata,
     }
 
     fn read(values: [&str; 6]) -> Result<All, serde_json::Error> {
@@ -172,14 +176,14 @@ mod tests {
     #[test]
     fn nulls_count_as_left_out() {
         let all = read(["null"; 6]).unwrap();
-        let texts = BTreeMap::new();
+        let texts = Metadata::new();
         assert_eq!(all, All { text: String::new(), whole: 0, weight: 1.0, flag: false, yes: true, texts });
     }
 
     #[test]
     fn numbers_and_truth_values_may_be_written_as_text() {
         let all = read(["7", "\"8080\"", "\"0.5\"", "\"True\"", "\"false\"", r#"{"a":1,"b":null}"#]).unwrap();
-        let texts = BTreeMap::from([("a".into(), "1".into()), ("b".into(), String::new())]);
+        let texts = Metadata::from([("a".into(), "1".into()), ("b".into(), String::new())]);
         assert_eq!(all, All { text: "7".into(), whole: 8080, weight: 0.5, flag: true, yes: false, texts });
     }
 

@@ -3,9 +3,9 @@
 
 use super::lenient;
 use super::payload::Payload;
+use muster_core::Metadata;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Result codes on the wire. Source: Nacos `NacosException`, `ResponseCode`.
 pub mod codes {
@@ -40,7 +40,7 @@ pub(super) struct ConnectionSetup {
     #[serde(deserialize_with = "lenient::text")]
     pub tenant: String,
     #[serde(deserialize_with = "lenient::texts")]
-    pub labels: BTreeMap<String, String>,
+    pub labels: Metadata,
     /// present, even when empty: the client waits for ours
     pub ability_table: Option<IgnoredAny>,
 }

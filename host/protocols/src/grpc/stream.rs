@@ -102,8 +102,8 @@ impl Server {
             connection.close.cancel();
             return;
         }
-        let label = |name: &str| setup.labels.get(name).map_or("", String::as_str);
-        let others = setup.labels.iter().filter(|(name, _)| !["source", "module"].contains(&name.as_str()));
+        let label = |name: &str| setup.labels.get(name).unwrap_or_default();
+        let others = setup.labels.iter().filter(|(name, _)| !["source", "module"].contains(name));
         let others = others.take(MOST_LABELS);
         let said = Setup {
             agent: word(&setup.client_version),

@@ -323,7 +323,7 @@ async fn a_member_behind_a_slow_line_catches_up() {
     third.stop(&network).await;
     let long = |port| Instance {
         ephemeral: false,
-        metadata: muster_core::Metadata::from([("long".to_owned(), "x".repeat(100_000))]).into(),
+        metadata: muster_core::Metadata::from([("long".to_owned(), "x".repeat(100_000))]),
         ..Instance::new("10.9.9.9", port)
     };
     // entries of some 200 KB, each of which takes longer than the leader waits for an answer

@@ -35,7 +35,7 @@ fn ip() -> impl Strategy<Value = String> {
 }
 
 fn metadata() -> impl Strategy<Value = Metadata> {
-    proptest::collection::btree_map("[a-c]", "\\PC{0,6}", 0..3)
+    proptest::collection::btree_map("[a-c]", "\\PC{0,6}", 0..3).prop_map(Metadata::from_iter)
 }
 
 fn id() -> impl Strategy<Value = String> {
@@ -55,7 +55,7 @@ fn instances() -> impl Strategy<Value = Command> {
     prop_oneof![
         4 => (name(), ip(), finite(), metadata()).prop_map(|(name, ip, weight, metadata)| {
             let instance =
-                Instance { weight, metadata: metadata.into(), ephemeral: false, ..Instance::new(&ip, 1) };
+                Instance { weight, metadata, ephemeral: false, ..Instance::new(&ip, 1) };
             Command::RegisterInstance { service: service(&name), instance }
         }),
         2 => (name(), ip()).prop_map(|(name, ip)| Command::DeregisterInstance {

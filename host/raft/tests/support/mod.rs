@@ -96,7 +96,7 @@ pub(crate) fn one_of_each() -> Vec<Command> {
     let id = || "10.0.0.1:3306:DEFAULT".to_owned();
     let instance = Instance {
         weight: 0.1 + 0.2,
-        metadata: metadata().into(),
+        metadata: metadata(),
         id: Some("snow-7".into()),
         ephemeral: false,
         cluster: "EAST".into(),

@@ -53,7 +53,7 @@ impl Candidates for SnapshotCandidates {
         if let Some(column) = kept.get(key) {
             return column.clone();
         }
-        let column = Arc::new(column(self.instances.iter().map(|i| i.metadata.get(key).map(String::as_str))));
+        let column = Arc::new(column(self.instances.iter().map(|i| i.metadata.get(key))));
         if kept.len() < KEPT_COLUMNS {
             kept.insert(key.to_owned(), column.clone());
         }
@@ -91,7 +91,7 @@ impl Candidates for SnapshotCandidates {
             cluster: instance.cluster.to_string(),
             weight: instance.weight,
             state: state(instance),
-            metadata: instance.metadata.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
+            metadata: instance.metadata.to_vec(),
         })
     }
 }
@@ -119,13 +119,11 @@ fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Column {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::Metadata;
 
     #[test]
     fn columns_hold_each_value_once() {
         let instance = |port, zone: Option<&str>| {
             let metadata = zone.map(|zone| ("zone".to_owned(), zone.to_owned())).into_iter().collect();
-            let metadata: Arc<Metadata> = Arc::new(metadata);
             Arc::new(Instance { metadata, healthy: port != 2, ..Instance::new("10.0.0.5", port) })
         };
         let instances =

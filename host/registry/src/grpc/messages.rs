@@ -1,10 +1,9 @@
 //! Bodies of requests about services. Source: Nacos `com.alibaba.nacos.api.naming.remote`.
 
-use muster_core::{Instance, ServiceKey};
+use muster_core::{Instance, Metadata, ServiceKey};
 use muster_protocols::grpc::lenient;
 use serde::Deserialize;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 /// Fields that naming requests share.
 #[derive(Debug, Default, Deserialize)]
@@ -61,7 +60,7 @@ pub(super) struct InstanceBody {
     #[serde(deserialize_with = "lenient::text")]
     pub cluster_name: String,
     #[serde(deserialize_with = "lenient::texts")]
-    pub metadata: BTreeMap<String, String>,
+    pub metadata: Metadata,
 }
 
 impl Default for InstanceBody {
@@ -75,7 +74,7 @@ impl Default for InstanceBody {
             enabled: true,
             ephemeral: true,
             cluster_name: String::new(),
-            metadata: BTreeMap::new(),
+            metadata: Metadata::new(),
         }
     }
 }
@@ -89,7 +88,7 @@ impl InstanceBody {
             healthy: self.healthy,
             enabled: self.enabled,
             ephemeral: self.ephemeral,
-            metadata: Arc::new(self.metadata.clone()),
+            metadata: self.metadata.clone(),
             id: Some(self.instance_id.trim()).filter(|id| !id.is_empty()).map(Into::into),
             ..Instance::new(self.ip.trim(), u16::try_from(self.port).ok()?)
         })

@@ -14,10 +14,8 @@ use muster_core::instance::{Instance, Metadata};
 use muster_core::naming::Beat;
 use muster_core::service::{Selector, SelectorError};
 use muster_core::validate;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The service a request is about: `serviceName`, with the group in it or in `groupName`.
 ///
@@ -127,7 +125,7 @@ pub(crate) fn instance(call: &Call<'_>) -> Result<(ServiceKey, Instance), ApiErr
         healthy: call.params.flag("healthy", call.spelling())?.unwrap_or(true),
         enabled: enabled(call)?.unwrap_or(true),
         ephemeral: ephemeral(call)?,
-        metadata: Arc::new(metadata(call.params.get("metadata"))?),
+        metadata: metadata(call.params.get("metadata"))?,
         ..Instance::new(ip, port)
     };
     Ok((service, instance))
@@ -144,20 +142,29 @@ pub(crate) fn metadata(text: Option<&str>) -> Result<Metadata, ApiError> {
         ApiError::refused(codes::INSTANCE_METADATA_ERROR, text)
     };
     if text.starts_with('{') {
-        let json = serde_json::from_str::<BTreeMap<String, Option<Text>>>(text);
-        let map = json.map_err(|error| incorrect(&format!(" (as JSON: {error})")))?;
-        return Ok(map.into_iter().filter_map(|(key, value)| Some((key, value?.0))).collect());
+        let json = serde_json::from_str(text).map(|MetadataJson(metadata)| metadata);
+        return json.map_err(|error| incorrect(&format!(" (as JSON: {error})")));
     }
-    let pair = |piece: &str| {
+    fn pair(piece: &str) -> Option<(&str, &str)> {
         let (key, value) = piece.split_once('=')?;
         let (key, value) = (key.trim(), value.trim());
-        (!value.is_empty() && !value.contains('=')).then(|| (key.to_owned(), value.to_owned()))
-    };
+        (!value.is_empty() && !value.contains('=')).then_some((key, value))
+    }
     let pieces = text.trim_end_matches([',', ' ']);
     if pieces.is_empty() {
         return Ok(Metadata::new());
     }
     pieces.split(',').map(pair).collect::<Option<Metadata>>().ok_or_else(|| incorrect(""))
+}
+
+/// Numbers and truth values count as their text, a null as left out.
+#[derive(Debug, Default)]
+struct MetadataJson(Metadata);
+
+impl<'de> Deserialize<'de> for MetadataJson {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Metadata::read(deserializer, |value: Option<Text>| Some(value?.0)).map(Self)
+    }
 }
 
 /// The JSON of a beat. Everything else that old clients send is ignored.
@@ -170,7 +177,7 @@ struct BeatJson<'a> {
     #[serde(borrow)]
     cluster: Option<Cow<'a, str>>,
     weight: Option<Number>,
-    metadata: Option<BTreeMap<String, Option<Text>>>,
+    metadata: Option<MetadataJson>,
 }
 
 /// A beat: the `beat` JSON wins over the parameters (N091).
@@ -200,17 +207,11 @@ fn beat_of(call: &Call<'_>, json: BeatJson<'_>) -> Result<Beat, ApiError> {
         None => call.params.required_number("port")?,
     };
     let cluster = given(&json.cluster).unwrap_or_else(|| cluster(call).to_owned());
-    let metadata = json.metadata.unwrap_or_default();
-    let metadata: Metadata = metadata.into_iter().filter_map(|(key, value)| Some((key, value?.0))).collect();
+    let MetadataJson(metadata) = json.metadata.unwrap_or_default();
     check_beat(call, &ip, &cluster, &metadata)?;
     let weight = json.weight.map_or(1.0, |weight| weight.0);
     validate::weight(weight).map_err(unfit)?;
-    let full = Instance {
-        cluster: cluster.as_str().into(),
-        weight,
-        metadata: Arc::new(metadata),
-        ..Instance::new(&ip, port)
-    };
+    let full = Instance { cluster: cluster.as_str().into(), weight, metadata, ..Instance::new(&ip, port) };
     Ok(Beat { ip, port, full: Some(full) })
 }
 

@@ -3,14 +3,16 @@
 use crate::encoded::Encoded;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
+use muster_core::ids::Prehashed;
 use muster_core::naming::ServiceSnapshot;
+use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// All services of this node.
 #[derive(Debug, Default)]
 pub struct Published {
-    services: DashMap<ServiceKey, Arc<PublishedService>>,
+    services: DashMap<ServiceKey, Arc<PublishedService>, BuildHasherDefault<Prehashed>>,
     changes: AtomicU64,
 }
 

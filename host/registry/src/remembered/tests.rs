@@ -62,13 +62,13 @@ fn the_newest_list_of_each_service_is_read_and_empty_and_persistent_ones_are_not
 fn a_list_reads_as_it_was_written() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("lists");
-    let metadata = std::collections::BTreeMap::from([("zone".to_owned(), "a\nb".to_owned())]);
+    let metadata = muster_core::Metadata::from([("zone".to_owned(), "a\nb".to_owned())]);
     let instance = Instance {
         cluster: "C".into(),
         weight: 2.5,
         healthy: false,
         enabled: false,
-        metadata: Arc::new(metadata),
+        metadata,
         id: Some("x".into()),
         ..Instance::new("::1", 0)
     };

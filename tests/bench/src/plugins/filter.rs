@@ -88,10 +88,10 @@ async fn for_each(host: &PluginHost, plugin: &str, count: u32) -> anyhow::Result
     };
     let filters = Filters::load(host, &Secrets::default(), &[bound], &[]).await?;
     let lists = Lists::new(Arc::default(), filters, Protection::Nacos);
-    let marked = Arc::new([("canary".to_owned(), "true".to_owned())].into());
+    let marked: muster_core::Metadata = [("canary".to_owned(), "true".to_owned())].into();
     let mut instances = List::new().instances;
     for instance in instances.iter_mut().step_by(10) {
-        *instance = Arc::new(Instance { metadata: Arc::clone(&marked), ..Instance::clone(instance) });
+        *instance = Arc::new(Instance { metadata: marked.clone(), ..Instance::clone(instance) });
     }
     let key = ServiceKey::new("", "", "orders");
     let snapshot = Arc::new(ServiceSnapshot {

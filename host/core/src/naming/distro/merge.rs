@@ -104,12 +104,12 @@ impl Naming {
         };
         let beat_due = known.map(|known| known.beat_due).unwrap_or_default();
         let publication = Publication { instances: instances.into(), beat, beat_due, target };
-        self.registry.publish(now, client, service, true, publication);
+        let pulse = self.registry.publish(now, client, service, true, publication);
         if !same {
             self.aim(now, client, service);
             self.changed(now, service);
         }
-        self.expect_beat(now, client, service);
+        self.expect_beat_by(now, client, service, pulse);
     }
 
     /// Puts this node's word over another's that a client is silent.

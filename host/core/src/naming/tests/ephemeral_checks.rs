@@ -32,7 +32,7 @@ fn live(node: &mut Node, end: u64, outcome: Outcome) {
 
 fn shown(node: &Node) -> Vec<(bool, usize)> {
     let instances = &node.published[&web()].instances;
-    instances.iter().map(|instance| (instance.healthy, instance.metadata.len())).collect()
+    instances.iter().map(|instance| (instance.healthy, instance.metadata.iter().count())).collect()
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn who_registers_takes_the_place_of_the_twin_and_the_others_stay() {
     let mut node = remembering(vec![at(80), at(81)]);
     node.register(with(80, &[("run", "2")]));
     assert_eq!(node.shown(), [(80, true), (81, true)]);
-    assert_eq!(node.published[&web()].instances[0].metadata["run"], "2");
+    assert_eq!(node.published[&web()].instances[0].metadata.get("run"), Some("2"));
     assert_eq!(remembered(&node), 1);
     // it is an instance like any other now
     node.step(|naming, now| naming.disconnect(now, &ClientId::address(IP, 80, true)));

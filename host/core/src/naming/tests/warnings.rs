@@ -17,7 +17,7 @@ fn node(metadata: &[(&str, &str)]) -> Node {
 fn says(node: &mut Node, outcome: Outcome) -> (Option<String>, usize) {
     until_probe(node);
     node.report(outcome);
-    let seen = node.published[&web()].instances[0].metadata.get("muster.warning").cloned();
+    let seen = node.published[&web()].instances[0].metadata.get("muster.warning").map(str::to_owned);
     (seen, node.naming.counters().warned.first().map_or(0, |(_, count)| *count))
 }
 

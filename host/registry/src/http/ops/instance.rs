@@ -12,7 +12,7 @@ use crate::http::reply::Body;
 use crate::wire;
 use bytes::Bytes;
 use muster_core::ids::{ClientId, ServiceKey};
-use muster_core::instance::{Instance, Metadata, Overlay};
+use muster_core::instance::{Instance, Overlay};
 use muster_core::naming::{Beat, BeatReply, ServiceSnapshot, Subscription};
 use muster_core::persist::MetadataEdit;
 use muster_core::validate;
@@ -74,7 +74,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
     let overlay = Overlay {
         enabled: Some(instance.enabled),
         weight: Some(instance.weight),
-        metadata: Metadata::clone(&instance.metadata),
+        metadata: instance.metadata.clone(),
     };
     call.app.naming.set_overlay(service, instance.metadata_id(), overlay).await?;
     Ok(())
@@ -320,7 +320,7 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<U
     let instances = published.map(|published| chosen(call, &published.snapshot)).unwrap_or_default();
     let edit = match edit {
         BatchEdit::Put => MetadataEdit::Put(metadata),
-        BatchEdit::Remove => MetadataEdit::Remove(metadata.into_keys().collect()),
+        BatchEdit::Remove => MetadataEdit::Remove(metadata.iter().map(|(key, _)| key.to_owned()).collect()),
     };
     if !instances.is_empty() {
         let ids = instances.iter().map(|instance| instance.metadata_id()).collect();

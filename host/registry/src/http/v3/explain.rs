@@ -149,11 +149,11 @@ fn on_lists(shown: &mut Value, snapshot: &ServiceSnapshot, query: &Query<'_>, in
     let here = |other: &Arc<Instance>| {
         other.ip == instance.ip && other.port == instance.port && other.cluster == instance.cluster
     };
-    let Some(place) = snapshot.instances.iter().position(here) else { return };
-    let left_out = judged.left_out[place];
+    let mut each = snapshot.instances.iter().zip(judged.left_out);
+    let Some((seen, left_out)) = each.find(|(other, _)| here(other)) else { return };
     let protected = judged.threshold.is_some_and(|threshold| threshold.reached);
     shown["protection"] = protection(query.protection, judged.threshold);
-    shown["effectiveHealthy"] = (snapshot.instances[place].healthy || protected).into();
+    shown["effectiveHealthy"] = (seen.healthy || protected).into();
     shown["list"] = json!({ "shown": left_out.is_none(), "leftOutBy": left_out.map(word) });
 }
 
@@ -369,10 +369,10 @@ mod tests {
     fn an_instance_that_is_sick_may_be_shown_as_healthy() {
         let snapshot = snapshot();
         let mut shown = json!({});
-        on_lists(&mut shown, &snapshot, &QUERY, &snapshot.instances[2]);
+        on_lists(&mut shown, &snapshot, &QUERY, snapshot.instances.iter().nth(2).unwrap());
         assert_eq!(shown["effectiveHealthy"], true);
         assert_eq!(shown["list"], json!({ "shown": true, "leftOutBy": null }));
-        on_lists(&mut shown, &snapshot, &QUERY, &snapshot.instances[3]);
+        on_lists(&mut shown, &snapshot, &QUERY, snapshot.instances.iter().nth(3).unwrap());
         assert_eq!(shown["list"], json!({ "shown": false, "leftOutBy": "disabled" }));
         assert_eq!(shown["protection"]["of"], 3);
     }

@@ -1,0 +1,161 @@
+//! Key/value pairs that clients and operators attach to instances, clusters and services.
+
+use arcstr::ArcStr;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::fmt;
+
+/// Sorted by key, so that equal pairs encode to equal bytes; of two with one key the later counts. Cheap to clone.
+///
+/// All of it is one block, each key and value behind its length. Instances that name their pod or their start share nothing with
+/// each other, and a tree of strings would take 700 bytes for each where this takes 70.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Metadata(ArcStr);
+
+/// Lengths are written in digits of this base, lowest first; the base is added to all but the last. So they are ASCII, and the
+/// block is text.
+const BASE: usize = 64;
+
+fn write(block: &mut String, text: &str) {
+    let mut length = text.len();
+    while length >= BASE {
+        block.push(char::from((BASE + length % BASE) as u8));
+        length /= BASE;
+    }
+    block.push(char::from(length as u8));
+    block.push_str(text);
+}
+
+/// Takes off what [`write`] wrote first.
+fn take<'a>(block: &mut &'a str) -> Option<&'a str> {
+    let digits = block.bytes().position(|digit| usize::from(digit) < BASE)? + 1;
+    let (length, rest) = block.split_at_checked(digits)?;
+    let length = length.bytes().rfold(0, |sum, digit| sum * BASE + usize::from(digit) % BASE);
+    let (text, rest) = rest.split_at_checked(length)?;
+    *block = rest;
+    Some(text)
+}
+
+impl Metadata {
+    /// Without pairs; takes no memory.
+    pub const fn new() -> Self {
+        Self(ArcStr::new())
+    }
+
+    /// Whether there is no pair.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// All pairs, by key.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut rest = self.0.as_str();
+        std::iter::from_fn(move || Some((take(&mut rest)?, take(&mut rest)?)))
+    }
+
+    /// The same, copied.
+    pub fn to_vec(&self) -> Vec<(String, String)> {
+        self.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    }
+
+    /// The value of `key`. Goes through the pairs.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.iter().find(|(own, _)| *own == key).map(|(_, value)| value)
+    }
+
+    /// Reads a map whose values are written as `V`. Where `text` makes none of a value, its pair is left out.
+    ///
+    /// # Errors
+    /// Those of the deserializer.
+    pub fn read<'de, D: Deserializer<'de>, V: Deserialize<'de>>(
+        deserializer: D,
+        text: fn(V) -> Option<String>,
+    ) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Pairs(text))
+    }
+}
+
+impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for Metadata {
+    fn from_iter<T: IntoIterator<Item = (K, V)>>(pairs: T) -> Self {
+        let mut pairs: Vec<(K, V)> = pairs.into_iter().collect();
+        pairs.sort_by(|a, b| a.0.as_ref().cmp(b.0.as_ref()));
+        let bytes = pairs.iter().map(|(key, value)| key.as_ref().len() + value.as_ref().len() + 3);
+        let mut block = String::with_capacity(bytes.sum());
+        for (key, value) in pairs.chunk_by(|a, b| a.0.as_ref() == b.0.as_ref()).filter_map(<[_]>::last) {
+            write(&mut block, key.as_ref());
+            write(&mut block, value.as_ref());
+        }
+        Self(block.into())
+    }
+}
+
+impl<const N: usize> From<[(String, String); N]> for Metadata {
+    fn from(pairs: [(String, String); N]) -> Self {
+        pairs.into_iter().collect()
+    }
+}
+
+impl fmt::Debug for Metadata {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl Serialize for Metadata {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.iter())
+    }
+}
+
+impl<'de> Deserialize<'de> for Metadata {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::read(deserializer, Some)
+    }
+}
+
+struct Pairs<V>(fn(V) -> Option<String>);
+
+impl<'de, V: Deserialize<'de>> Visitor<'de> for Pairs<V> {
+    type Value = Metadata;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Metadata, A::Error> {
+        #[derive(Deserialize)]
+        #[serde(transparent)]
+        struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
+        let mut pairs = Vec::new();
+        while let Some((Key(key), value)) = map.next_entry()? {
+            pairs.extend(self.0(value).map(|value| (key, value)));
+        }
+        Ok(pairs.into_iter().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeMap;
+
+    proptest! {
+        /// Data files and other members have it as the JSON of such a map.
+        #[test]
+        fn it_is_read_and_written_as_a_sorted_map(
+            pairs in prop::collection::vec(("[ab\"\u{e9}]{0,2}", "(?s).{0,80}|x{4090,4100}"), 0..8),
+        ) {
+            let map: BTreeMap<String, String> = pairs.iter().cloned().collect();
+            let metadata: Metadata = pairs.into_iter().collect();
+            let json = serde_json::to_string(&map).unwrap();
+            prop_assert_eq!(&serde_json::to_string(&metadata).unwrap(), &json);
+            prop_assert_eq!(&serde_json::from_str::<Metadata>(&json).unwrap(), &metadata);
+            prop_assert_eq!(metadata.is_empty(), map.is_empty());
+            for key in ["", "a", "ab", "\u{e9}", "none"] {
+                prop_assert_eq!(metadata.get(key), map.get(key).map(String::as_str));
+            }
+        }
+    }
+}
