@@ -228,7 +228,7 @@ impl Connection {
     }
 
     /// The next thing to send; remembers whom to wake when there is none. None after a close.
-    pub(super) fn next(&self, now: Millis, waker: &Waker) -> Option<Option<Outgoing>> {
+    pub(super) fn next(&self, now: impl FnOnce() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
         self.outbox().next(now, waker)
     }
 

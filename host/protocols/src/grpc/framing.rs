@@ -1,23 +1,22 @@
 //! Messages on HTTP/2: five bytes and a payload each. Written here rather than taken from tonic, because what a
-//! node sends is mostly one list for many: its bytes go to every transport as they are, without a copy, and a
+//! node sends is mostly one list for many: all transports share its bytes until they write them, and a
 //! connection that is silent has no buffers. Source: gRPC over HTTP/2, `PROTOCOL-HTTP2.md`.
 
 use super::payload::Payload;
-use super::stream::Down;
 use bytes::{Buf, Bytes, BytesMut};
+use h2::SendStream;
+use h2::server::SendResponse;
 use http::header::{CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue, Response};
-use http_body::{Body as HttpBody, Frame};
+use http_body::Body as HttpBody;
 use prost::Message;
-use std::convert::Infallible;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
 use tonic::Status;
 
 /// What goes before a message: a flag and a length.
 const PREFIX: usize = 5;
 /// Header of both sides that names a compression.
-const ENCODING: &str = "grpc-encoding";
+const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 /// Trailer that ends a reply.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
@@ -127,60 +126,38 @@ fn decoded(message: Bytes) -> Result<Payload, Status> {
     <Payload as Message>::decode(message).map_err(|error| Status::internal(format!("no payload: {error}")))
 }
 
-/// What is sent in reply to a request.
-#[derive(Default)]
-pub(super) enum Body {
-    /// nothing; the status is in the headers
-    #[default]
-    Failed,
-    /// one message, then the status
-    One(Option<Bytes>),
-    /// messages for as long as the connection lives
-    Stream(Down),
+/// Sends what goes before the messages of a reply.
+pub(super) fn begin(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
+    let mut response = Response::new(());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    respond.send_response(response, false)
 }
 
-impl Body {
-    /// As a response.
-    pub(super) fn response(self) -> Response<Self> {
-        let mut response = Response::new(self);
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        response
-    }
+/// Sends what goes behind them.
+pub(super) fn end(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
+    stream.send_trailers(HeaderMap::from_iter([(STATUS, HeaderValue::from_static("0"))]))
 }
 
-impl HttpBody for Body {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let data = match &mut *self {
-            Self::Failed => return Poll::Ready(None),
-            Self::One(message) => message.take(),
-            Self::Stream(down) => ready!(down.poll_piece(context)),
-        };
-        Poll::Ready(Some(Ok(match data {
-            Some(data) => Frame::data(data),
-            None => {
-                *self = Self::Failed;
-                let mut status = HeaderMap::with_capacity(1);
-                status.insert(STATUS, HeaderValue::from_static("0"));
-                Frame::trailers(status)
-            }
-        })))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Failed)
+/// Sends a whole reply: one message, or why there is none.
+pub(super) fn reply(respond: &mut SendResponse<Bytes>, answer: Result<Bytes, Status>) {
+    let sent = match answer {
+        Ok(message) => begin(respond).and_then(|mut stream| {
+            stream.send_data(message, false)?;
+            end(&mut stream)
+        }),
+        Err(status) => respond.send_response(status.into_http(), true).map(drop),
+    };
+    if let Err(error) = sent {
+        tracing::debug!(%error, "a call was given up before its answer");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use http_body_util::{BodyExt, StreamBody};
+    use http_body::Frame;
+    use http_body_util::StreamBody;
+    use std::convert::Infallible;
     use tonic::Code;
 
     type Piece = Result<Frame<Bytes>, Infallible>;
@@ -238,14 +215,5 @@ mod tests {
         assert_eq!(up(&[&one], None).only().await.unwrap().kind(), "A");
         assert_eq!(up(&[&one, &one], None).only().await.unwrap_err().code(), Code::Internal);
         assert_eq!(up(&[], None).only().await.unwrap_err().code(), Code::Internal);
-    }
-
-    #[tokio::test]
-    async fn a_reply_is_its_message_and_its_status() {
-        let reply = Body::One(Some(Bytes::from_static(b"message"))).response();
-        assert_eq!(reply.headers()["content-type"], "application/grpc");
-        let whole = reply.into_body().collect().await.unwrap();
-        assert_eq!(whole.trailers().unwrap()["grpc-status"], "0");
-        assert_eq!(whole.to_bytes(), "message");
     }
 }

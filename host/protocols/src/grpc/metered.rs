@@ -2,8 +2,8 @@
 //! make the node hold has a limit.
 
 use bytes::Bytes;
-use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
+use h2::RecvStream;
+use http_body::{Body, Frame};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -64,12 +64,12 @@ impl Drop for Taken {
 /// A body that is counted.
 #[derive(Debug)]
 pub(super) struct Metered {
-    inner: Incoming,
+    inner: RecvStream,
     share: Share,
 }
 
 impl Metered {
-    pub(super) fn new(inner: Incoming, share: Share) -> Self {
+    pub(super) fn new(inner: RecvStream, share: Share) -> Self {
         Self { inner, share }
     }
 }
@@ -82,22 +82,17 @@ impl Body for Metered {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Some(frame) = ready!(Pin::new(&mut self.inner).poll_frame(context)?) else {
-            return Poll::Ready(None);
-        };
-        if frame.data_ref().is_some_and(|data| !self.share.take(data.len())) {
+        let Some(data) = ready!(self.inner.poll_data(context)?) else { return Poll::Ready(None) };
+        self.inner.flow_control().release_capacity(data.len())?;
+        if !self.share.take(data.len()) {
             let text = "this node holds as many bytes of requests as it may, try again later";
             return Poll::Ready(Some(Err(Status::resource_exhausted(text).into())));
         }
-        Poll::Ready(Some(Ok(frame)))
+        Poll::Ready(Some(Ok(Frame::data(data))))
     }
 
     fn is_end_stream(&self) -> bool {
         self.inner.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.inner.size_hint()
     }
 }
 

@@ -1,11 +1,12 @@
 //! gRPC of 2.x and 3.x clients: one HTTP/2 transport is one connection is one client.
 //!
-//! Transports are accepted in `serve`, unary calls answered by what a [`Table`] says, the stream is read in `stream`, silent
-//! connections closed in `life`. What is sent over a stream is a [`Question`]; what else has to know of connections that come
-//! and go is a [`Module`].
+//! Transports are accepted in `serve` and driven in `transport`, unary calls answered by what a [`Table`] says, the stream is read
+//! in `stream`, silent connections closed in `life`. What is sent over a stream is a [`Question`]; what else has to know of
+//! connections that come and go is a [`Module`].
 
 mod connection;
 mod connections;
+mod corked;
 mod counters;
 mod framing;
 pub mod lenient;
@@ -21,6 +22,7 @@ mod requests;
 mod serve;
 mod stream;
 mod table;
+mod transport;
 
 pub use connection::{Connection, Place, Question, Setup, Source};
 pub use counters::{GrpcCounters, LATENCY_BOUNDS, OUTCOMES, Requests};

@@ -57,7 +57,7 @@ impl Offline {
 
     /// The next message that waits to be sent over the stream.
     pub fn sent(&self) -> Option<Vec<u8>> {
-        let next = self.connection.next(self.server.clock.now(), Waker::noop())??;
+        let next = self.connection.next(|| self.server.clock.now(), Waker::noop())??;
         let (own, rest) = framed(&self.connection, next);
         // without the flag and the length
         Some([own.get(5..).unwrap_or_default(), &rest].concat())

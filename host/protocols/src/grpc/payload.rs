@@ -85,10 +85,13 @@ impl Payload {
         if json.trim_ascii_start().first() == Some(&b'[') {
             return Err(serde::de::Error::custom("invalid type: sequence, expected an object"));
         }
-        serde_json::from_slice(json).map_err(|error| match std::str::from_utf8(json) {
-            Ok(_) => error,
-            Err(_) => serde::de::Error::custom("it is not UTF-8 text"),
-        })
+        // Checked once as a whole, which is quicker than string by string.
+        match std::str::from_utf8(json) {
+            Ok(text) => serde_json::from_str(text),
+            Err(_) => {
+                serde_json::from_slice(json).map_err(|_| serde::de::Error::custom("it is not UTF-8 text"))
+            }
+        }
     }
 }
 

@@ -2,42 +2,55 @@
 
 use super::Server;
 use super::connection::{Connection, MOST_LABELS, Message, Outgoing, Setup, Source, word};
-use super::framing::Up;
+use super::framing::{self, Up};
 use super::messages::{Ack, ConnectionSetup};
 use super::metered::{Metered, Share};
 use super::payload::Payload;
 use bytes::Bytes;
+use h2::SendStream;
+use muster_base::clock::Clock;
 use muster_base::status::Status as NodeState;
 use muster_core::Millis;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-/// What the server sends over one connection. Polled by the transport when it has room.
+/// What the server sends over one connection.
 pub(super) struct Down {
-    server: Arc<Server>,
-    connection: Arc<Connection>,
-    /// the rest of the message that was begun
-    rest: Bytes,
+    stream: SendStream<Bytes>,
+    /// the one message that waits for room; all others wait in the connection, where newer ones replace them
+    next: Option<(Bytes, Bytes)>,
 }
 
 impl Down {
-    pub(super) fn new(server: Arc<Server>, connection: Arc<Connection>) -> Self {
-        Self { server, connection, rest: Bytes::new() }
+    pub(super) fn new(stream: SendStream<Bytes>) -> Self {
+        Self { stream, next: None }
     }
 
-    /// The next piece of a message; none when there will be no other.
-    pub(super) fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
-        if !self.rest.is_empty() {
-            return Poll::Ready(Some(std::mem::take(&mut self.rest)));
-        }
-        match self.connection.next(self.server.clock.now(), context.waker()) {
-            Some(Some(next)) => {
-                let (own, rest) = framed(&self.connection, next);
-                self.rest = rest;
-                Poll::Ready(Some(own))
+    /// Hands over what waits, as far as the client has room. Ready when the stream is over.
+    pub(super) fn poll_send(
+        &mut self,
+        connection: &Connection,
+        clock: &Clock,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<(), h2::Error>> {
+        loop {
+            if self.next.is_none() {
+                let Some(next) = connection.next(|| clock.now(), context.waker()) else {
+                    return Poll::Pending;
+                };
+                let Some(next) = next else { return Poll::Ready(framing::end(&mut self.stream)) };
+                self.next = Some(framed(connection, next));
+                self.stream.reserve_capacity(1);
             }
-            Some(None) => Poll::Ready(None),
-            None => Poll::Pending,
+            while self.stream.capacity() == 0 {
+                if ready!(self.stream.poll_capacity(context)?).is_none() {
+                    return Poll::Ready(Ok(()));
+                }
+            }
+            let pieces = self.next.take().into_iter().flat_map(<[_; 2]>::from);
+            for piece in pieces.filter(|piece| !piece.is_empty()) {
+                self.stream.send_data(piece, false)?;
+            }
         }
     }
 }
@@ -57,7 +70,8 @@ impl Server {
             };
             match message {
                 Ok(Some(payload)) => {
-                    self.take(connection, &payload).await;
+                    // Boxed: an idle connection keeps no room for it.
+                    Box::pin(self.take(connection, &payload)).await;
                     share.give_back();
                 }
                 Ok(None) => return,

@@ -1,8 +1,6 @@
 //! Requests of SDKs about services. Source: Nacos `…naming.remote.rpc.handler`.
 
-use super::messages::{
-    InstanceBody, InstanceRequest, ListRequest, QueryRequest, ServiceRef, SubscribeRequest,
-};
+use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
 use super::refusal::{not_registered, unfit};
 use super::{Services, client};
 use muster_core::naming::Subscription;
@@ -35,20 +33,17 @@ struct Names {
 
 /// `InstanceRequest`.
 pub(super) async fn ephemeral(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
-    ask.allow(&request.service.key())?;
-    let done = instance(ask.app, ask.connection, &request, false).await?;
+    let done = instance(ask, &request, false).await?;
     Ok(ask.reply(Echo { r#type: done }))
 }
 
 /// `PersistentInstanceRequest`.
 pub(super) async fn persistent(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
-    ask.allow(&request.service.key())?;
-    let done = instance(ask.app, ask.connection, &request, true).await?;
+    let done = instance(ask, &request, true).await?;
     Ok(ask.reply(Echo { r#type: done }))
 }
 
-fn checked(services: &Services, service: &ServiceRef) -> Result<ServiceKey, Refusal> {
-    let key = service.key();
+fn checked(services: &Services, key: ServiceKey) -> Result<ServiceKey, Refusal> {
     if services.options.limits.check {
         validate::namespace(key.namespace())?;
         validate::group(key.group())?;
@@ -68,12 +63,13 @@ fn checked_instance(services: &Services, body: &InstanceBody) -> Result<Instance
 }
 
 async fn instance(
-    services: &Services,
-    connection: &Arc<Connection>,
+    ask: &Ask<'_, Services>,
     request: &InstanceRequest,
     persistent: bool,
 ) -> Result<&'static str, Refusal> {
-    let key = checked(services, &request.service)?;
+    let (services, connection, key) = (ask.app, ask.connection, request.service.key());
+    ask.allow(&key)?;
+    let key = checked(services, key)?;
     let instance = request.instance.as_ref().map(|body| checked_instance(services, body)).transpose()?;
     let needed =
         |instance: Option<Instance>| instance.ok_or_else(|| Failure::coded(codes::INVALID, NO_INSTANCE));
@@ -108,7 +104,7 @@ fn unsupported(kind: &str) -> Refusal {
 /// `BatchInstanceRequest`.
 pub(super) async fn batch(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
     let services = ask.app;
-    let key = checked(services, &request.service)?;
+    let key = checked(services, request.service.key())?;
     ask.allow(&key)?;
     if request.kind != BATCH_REGISTER {
         return Err(unsupported(&request.kind));
@@ -167,7 +163,7 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
     let (services, connection) = (ask.app, ask.connection);
     let app = ask.request.header("app").filter(|app| !app.is_empty());
     let app = app.map_or_else(|| connection.setup().map(|s| s.app.clone()).unwrap_or_default(), Into::into);
-    let key = checked(services, &request.service)?;
+    let key = checked(services, request.service.key())?;
     ask.allow(&key)?;
     if services.options.limits.check {
         validate::clusters(&request.clusters)?;
@@ -202,7 +198,7 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
 
 /// `ServiceQueryRequest`.
 pub(super) async fn query(ask: &Ask<'_, Services>, request: QueryRequest) -> Outcome {
-    let key = checked(ask.app, &request.service)?;
+    let key = checked(ask.app, request.service.key())?;
     ask.allow(&key)?;
     if ask.app.options.limits.check {
         validate::clusters(&request.cluster)?;

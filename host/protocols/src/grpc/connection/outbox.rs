@@ -38,6 +38,8 @@ pub(super) struct Outbox {
     due: VecDeque<Place>,
     placed: HashMap<Place, Waiting>,
     unacknowledged: BTreeMap<u64, Sent>,
+    /// those of them that have a place: a gateway is sent thousands before it answers the first
+    ids: HashMap<Place, u64>,
     next_id: u64,
     waker: Option<Waker>,
     /// since when something waits of which nothing was taken
@@ -108,29 +110,33 @@ impl Outbox {
     }
 
     /// The next thing to send; remembers whom to wake when there is none. None after a close.
-    pub(super) fn next(&mut self, now: Millis, waker: &Waker) -> Option<Option<Outgoing>> {
+    pub(super) fn next(&mut self, now: impl FnOnce() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
         if self.closed {
             return Some(None);
         }
-        if let Some(next) = self.take(now) {
+        if self.blocked.is_some()
+            && let Some(next) = self.take(now())
+        {
             return Some(Some(next));
         }
-        self.waker = Some(waker.clone());
+        self.waker.get_or_insert_with(|| waker.clone()).clone_from(waker);
         None
     }
 
     /// Completes the message `id`; none when nobody waits for it.
     pub(super) fn acknowledged(&mut self, id: u64) -> Option<Sent> {
-        self.unacknowledged.remove(&id)
+        let sent = self.unacknowledged.remove(&id)?;
+        if let Some(place) = &sent.place {
+            self.ids.remove(place);
+        }
+        Some(sent)
     }
 
     /// Takes out the messages that nobody acknowledged within `patience`.
     pub(super) fn overdue(&mut self, now: Millis, patience: Millis) -> Vec<Sent> {
-        if self.unacknowledged.values().all(|sent| now.since(sent.at) < patience) {
-            return Vec::new();
-        }
-        let late = self.unacknowledged.extract_if(.., |_, sent| now.since(sent.at) >= patience);
-        late.map(|(_, sent)| sent).collect()
+        let late = self.unacknowledged.iter().take_while(|(_, sent)| now.since(sent.at) >= patience);
+        let late: Vec<u64> = late.map(|(id, _)| *id).collect();
+        late.into_iter().filter_map(|id| self.acknowledged(id)).collect()
     }
 
     /// Since when something waits of which nothing was taken.
@@ -144,6 +150,7 @@ impl Outbox {
         self.due = VecDeque::new();
         self.placed = HashMap::new();
         self.unacknowledged = BTreeMap::new();
+        self.ids = HashMap::new();
         self.closed = true;
         self.wake();
     }
@@ -182,10 +189,10 @@ impl Outbox {
 
     /// Gives out the next id. A newer message takes the place of an older one that nobody answered.
     fn await_answer(&mut self, sent: Sent) -> u64 {
-        if sent.place.is_some() {
-            self.unacknowledged.retain(|_, old| old.place != sent.place);
-        }
         self.next_id += 1;
+        if let Some(older) = sent.place.clone().and_then(|place| self.ids.insert(place, self.next_id)) {
+            self.unacknowledged.remove(&older);
+        }
         self.unacknowledged.insert(self.next_id, sent);
         self.next_id
     }

@@ -26,7 +26,7 @@ fn push(connection: &Connection, name: &str, revision: u64) {
 }
 
 fn next(connection: &Connection) -> Option<(u64, u64)> {
-    match connection.next(Millis(0), Waker::noop()) {
+    match connection.next(|| Millis(0), Waker::noop()) {
         Some(Some(Outgoing::Asked(id, question))) => {
             let (text, _) = question.framed(id, connection);
             Some((id, std::str::from_utf8(&text).unwrap().parse().unwrap()))
@@ -66,6 +66,16 @@ fn n264_n229_ids_are_distinct_and_answered_once() {
     assert!(connection.acknowledged(99).is_none());
     assert_eq!(connection.overdue(Millis(5_000), Millis(5_000)).len(), 1);
     assert!(connection.acknowledged(second).is_none());
+}
+
+#[test]
+fn only_the_newest_message_of_a_place_is_waited_for() {
+    let connection = connection();
+    for (place, revision) in [("a", 1), ("b", 2), ("a", 3)] {
+        push(&connection, place, revision);
+        assert_eq!(next(&connection), Some((revision, revision)));
+    }
+    assert_eq!([1, 2, 3].map(|id| connection.acknowledged(id).is_some()), [false, true, true]);
 }
 
 #[test]

@@ -1,0 +1,158 @@
+//! A socket that holds back what is written until the writer has nothing more to do.
+//!
+//! The HTTP/2 library writes each frame of more than 256 bytes by itself: an answer and its status are two system calls and two
+//! packets, a list of 100 instances four. Each costs more than copying all of them. Nothing is kept between two writes.
+
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// Bytes that are held back; then the writer waits for the socket.
+const MOST: usize = 64 << 10;
+
+/// Read and written through a reference, within [`Corked::drive`].
+pub(super) struct Corked<I>(Mutex<Inner<I>>);
+
+struct Inner<I> {
+    socket: I,
+    held: Vec<u8>,
+    /// bytes of it that the socket has taken
+    sent: usize,
+}
+
+impl<I: AsyncWrite + Unpin> Inner<I> {
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.sent < self.held.len() {
+            match ready!(Pin::new(&mut self.socket).poll_write(context, &self.held[self.sent..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                sent => self.sent += sent,
+            }
+        }
+        (self.held, self.sent) = (Vec::new(), 0);
+        Pin::new(&mut self.socket).poll_flush(context)
+    }
+}
+
+impl<I> Corked<I> {
+    pub(super) fn new(socket: I) -> Self {
+        Self(Mutex::new(Inner { socket, held: Vec::new(), sent: 0 }))
+    }
+
+    /// Only one task has it: nobody ever waits here.
+    fn inner(&self) -> MutexGuard<'_, Inner<I>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<I: AsyncWrite + Unpin> Corked<I> {
+    /// Polls `work` to its end, and sends after each time what it wrote.
+    ///
+    /// # Errors
+    /// Those of the socket.
+    pub(super) fn drive<T>(
+        &self,
+        mut work: impl FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> impl Future<Output = io::Result<T>> {
+        poll_fn(move |context| {
+            let done = work(context);
+            let mut inner = self.inner();
+            let is_full = inner.held.len() == MOST;
+            if inner.poll_send(context)?.is_ready() && is_full {
+                // It may wait for the room that was made just now.
+                context.waker().wake_by_ref();
+            }
+            done.map(Ok)
+        })
+    }
+}
+
+impl<I: AsyncRead + Unpin> AsyncRead for &Corked<I> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner().socket).poll_read(context, into)
+    }
+}
+
+impl<I: AsyncWrite + Unpin> AsyncWrite for &Corked<I> {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut inner = self.inner();
+        if inner.held.len() == MOST && inner.poll_send(context)?.is_pending() && !inner.held.is_empty() {
+            return Poll::Pending;
+        }
+        let held = &mut inner.held;
+        let (before, bytes) = (held.len(), pieces.iter().map(|piece| piece.len()).sum::<usize>());
+        held.reserve_exact((before + bytes).next_power_of_two().min(MOST) - before);
+        for piece in pieces {
+            held.extend_from_slice(&piece[..piece.len().min(MOST - held.len())]);
+        }
+        Poll::Ready(Ok(held.len() - before))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    /// Left to [`Corked::drive`]: the library asks for it after each frame.
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut inner = self.inner();
+        ready!(inner.poll_send(context))?;
+        Pin::new(&mut inner.socket).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    #[tokio::test]
+    async fn nothing_goes_out_before_the_writer_rests_and_nothing_is_kept_after() {
+        let socket = Corked::new(Vec::new());
+        let mut work = pin!(async {
+            for piece in ["head", "data", "status"] {
+                (&socket).write_all(piece.as_bytes()).await.unwrap();
+                (&socket).flush().await.unwrap();
+            }
+            assert!(socket.inner().socket.is_empty());
+        });
+        socket.drive(|context| work.poll_unpin(context)).await.unwrap();
+        let inner = socket.inner();
+        assert_eq!((&inner.socket[..], inner.held.capacity()), (&b"headdatastatus"[..], 0));
+    }
+
+    #[tokio::test]
+    async fn a_slow_reader_holds_the_writer_up_and_gets_everything() {
+        let (near, mut far) = duplex(1_000);
+        let (socket, mut read) = (Corked::new(near), Vec::new());
+        let all: Vec<u8> = (0..=250).cycle().take(5 * MOST + 7).collect();
+        let mut work = pin!(async {
+            (&socket).write_all(&all).await.unwrap();
+            (&socket).shutdown().await.unwrap();
+        });
+        let mut writing = pin!(socket.drive(|context| work.poll_unpin(context)));
+        assert!(writing.as_mut().now_or_never().is_none());
+        assert_eq!(socket.inner().held.capacity(), MOST);
+        tokio::try_join!(writing, far.read_to_end(&mut read)).unwrap();
+        assert!(read == all);
+    }
+}

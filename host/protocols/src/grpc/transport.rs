@@ -1,0 +1,151 @@
+//! HTTP/2 of one connection, and its two methods.
+//!
+//! One task reads, answers and writes. hyper would give each call a task of its own and the stream another one, which have to wake
+//! that of the socket: most calls are answered in less time than that takes.
+
+use super::connection::Connection;
+use super::corked::Corked;
+use super::framing::{self, Up};
+use super::metered::{Metered, Share};
+use super::stream::Down;
+use super::{Server, requests};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use h2::RecvStream;
+use h2::server::{Builder, SendResponse};
+use http::Request;
+use muster_base::tasks::{TaskError, Tasks};
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::Status;
+
+/// Method of unary requests. Source: Nacos `nacos_grpc_service.proto`.
+const UNARY: &str = "/Request/request";
+/// Method of the stream. Source: Nacos `nacos_grpc_service.proto`.
+const STREAM: &str = "/BiRequestStream/requestBiStream";
+/// Streams of one transport at a time. A client has one long one and a few calls.
+const STREAMS: u32 = 256;
+/// Bytes that a client may send before any of them were read.
+const WINDOW: u32 = 1 << 20;
+/// Bytes of the headers of a request.
+const HEADERS: u32 = 16 << 10;
+/// Time for a unary request from its first byte to its answer.
+const REQUEST: Duration = Duration::from_secs(60);
+/// Bytes of one stream that wait to be written, beyond the message that is being written.
+const SEND_BUFFER: usize = 64 << 10;
+
+/// What is under way on one connection.
+pub(super) struct Transport<'a> {
+    server: &'a Arc<Server>,
+    connection: &'a Arc<Connection>,
+    tasks: &'a Tasks,
+    /// those that wait for something; no more than [`STREAMS`], since each ends with its stream
+    calls: FuturesUnordered<BoxFuture<'a, ()>>,
+    down: Option<Down>,
+}
+
+impl<'a> Transport<'a> {
+    pub(super) fn new(server: &'a Arc<Server>, connection: &'a Arc<Connection>, tasks: &'a Tasks) -> Self {
+        Self { server, connection, tasks, calls: FuturesUnordered::new(), down: None }
+    }
+
+    /// Serves until the client ends it.
+    ///
+    /// # Errors
+    /// The socket broke, or the client the protocol.
+    pub(super) async fn serve(
+        mut self,
+        socket: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> Result<(), TaskError> {
+        let socket = Corked::new(socket);
+        // Boxed: a future keeps room for all that it ever held.
+        let mut handshake = Box::new(builder().handshake(&socket));
+        let mut http2 = socket.drive(move |context| handshake.poll_unpin(context)).await??;
+        let serving = socket.drive(|context| {
+            loop {
+                self.advance(context);
+                match ready!(http2.poll_accept(context)?) {
+                    Some((request, respond)) => self.route(request, respond, context),
+                    None => return Poll::Ready(Ok(())),
+                }
+            }
+        });
+        serving.await?
+    }
+
+    fn advance(&mut self, context: &mut Context<'_>) {
+        while !self.calls.is_empty() && self.calls.poll_next_unpin(context).is_ready() {}
+        self.down.take_if(|down| down.poll_send(self.connection, &self.server.clock, context).is_ready());
+    }
+
+    fn route(
+        &mut self,
+        request: Request<RecvStream>,
+        mut respond: SendResponse<Bytes>,
+        context: &mut Context<'_>,
+    ) {
+        let (share, limit) = (Share::of(&self.server.held), self.server.options.message);
+        let up = |request: Request<_>| Up::new(request.map(|body| Metered::new(body, share.clone())), limit);
+        let refusal = match request.uri().path() {
+            UNARY => {
+                // A panic is in the log, and resets the stream of this call alone.
+                let call = AssertUnwindSafe(call(self.server, self.connection, up(request), respond));
+                let mut call = call.catch_unwind().map(drop).boxed();
+                if call.poll_unpin(context).is_pending() {
+                    self.calls.push(call);
+                }
+                return;
+            }
+            STREAM if self.connection.open_stream() => {
+                self.down = framing::begin(&mut respond).ok().map(Down::new);
+                return self.read(up(request), share);
+            }
+            STREAM => Status::already_exists("this connection has its stream already"),
+            _ => Status::unimplemented("there are /Request/request and /BiRequestStream/requestBiStream"),
+        };
+        framing::reply(&mut respond, Err(refusal));
+    }
+
+    /// In a task of its own: a setup that has begun is carried through, also when the transport ends meanwhile.
+    fn read(&self, up: Up<Metered>, share: Share) {
+        let (server, connection) = (self.server.clone(), self.connection.clone());
+        self.tasks.spawn("grpc-stream", |_| async move {
+            server.read(&connection, up, &share).await;
+            connection.close.cancel();
+            Ok(())
+        });
+    }
+}
+
+fn builder() -> Builder {
+    let mut builder = Builder::new();
+    builder.initial_window_size(WINDOW).initial_connection_window_size(WINDOW);
+    builder.max_concurrent_streams(STREAMS).max_header_list_size(HEADERS).max_send_buffer_size(SEND_BUFFER);
+    builder
+}
+
+/// Answers a unary call, unless its client gives it up. What `up` has read counts as held until then.
+async fn call(
+    server: &Server,
+    connection: &Arc<Connection>,
+    mut up: Up<Metered>,
+    mut respond: SendResponse<Bytes>,
+) {
+    let answer = tokio::select! {
+        biased;
+        answer = async { Ok(requests::answer(server, connection, &up.only().await?).await.framed()) } => answer,
+        _ = poll_fn(|context| respond.poll_reset(context)) => return,
+        // in a block, so that only a call that waits looks at the clock
+        () = async { tokio::time::sleep(REQUEST).await } => {
+            requests::late(server, REQUEST);
+            Err(Status::deadline_exceeded("not answered in time"))
+        }
+    };
+    framing::reply(&mut respond, answer);
+}
