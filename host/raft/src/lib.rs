@@ -115,6 +115,7 @@ mod values;
 pub use behalf::Behalf;
 pub use error::{Failure, MembersError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError};
 pub use feed::{Committed, Feed, Follow};
+pub use file::fsyncs;
 pub use group::Group;
 pub use identity::{Claim, Life, Presence, Refusal, Unrecognised};
 pub use initial::InitialRows;

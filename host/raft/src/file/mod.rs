@@ -4,6 +4,7 @@ mod original;
 mod overlay;
 mod unfinished;
 
+pub use original::fsyncs;
 pub(crate) use original::{DataFile, Original};
 pub(crate) use overlay::Overlay;
 pub(crate) use unfinished::empty_unfinished;

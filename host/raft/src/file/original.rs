@@ -14,11 +14,18 @@ use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Pages that are copied between two looks at the room on the disk: copies are not to take what the data need.
 const LOOK_EVERY: u64 = 256;
+
+static FSYNCS: AtomicU64 = AtomicU64::new(0);
+
+/// How often this process has synced a data file to its disk.
+pub fn fsyncs() -> u64 {
+    FSYNCS.load(Ordering::Relaxed)
+}
 
 /// The file that redb writes to.
 #[derive(Debug)]
@@ -164,6 +171,7 @@ impl StorageBackend for DataFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        FSYNCS.fetch_add(1, Ordering::Relaxed);
         self.file.sync_data()
     }
 

@@ -59,6 +59,7 @@ metrics! { CURRENT:
     RAFT_APPLIED = Gauge "muster_raft_applied_index" [] "Index of the last entry that is in the rows";
     RAFT_SNAPSHOT = Gauge "muster_raft_snapshot_index" [] "Index of the last entry in the snapshot";
     RAFT_LOG = Gauge "muster_raft_log_bytes" [] "Size of the entries in the log, at most a minute old";
+    RAFT_FSYNCS = Counter "muster_raft_fsyncs_total" [] "Times that muster.redb was synced to its disk; writes that wait together share one";
     RAFT_QUARANTINED = Gauge "muster_raft_quarantined" [] "Committed commands that this node could not apply; muster raft doctor says what to do";
     DATA_FILE = Gauge "muster_data_file_bytes" [] "Size of muster.redb: log and rows. Missing when the file is";
     DISK_FREE = Gauge "muster_disk_free_bytes" [] "What this node may still write where its data are";

@@ -99,6 +99,7 @@ async fn metrics(call: &Call<'_, Numbers>) -> Outcome {
     text.one(&all::CONFIGS, app.configs.index().len());
     text.one(&all::CONFIGS_LISTENED, app.configs.index().listened());
     of_raft(&mut text, &durable);
+    text.one(&all::RAFT_FSYNCS, muster_raft::fsyncs());
     text.one(&all::RAFT_QUARANTINED, app.store.quarantined());
     text.one(&all::MEMBERS, app.members.len());
     of_lookup(&mut text, app.lookup.progress());
