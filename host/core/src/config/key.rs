@@ -101,6 +101,19 @@ mod tests {
         assert_ne!(ConfigKey::new("", "G", "Data-Id"), ConfigKey::new("", "G", "data-id"));
     }
 
+    proptest::proptest! {
+        #[test]
+        fn a_group_key_is_read_as_it_was_written(parts in proptest::array::uniform3("([a+%\u{e9}]|2B|25){1,6}")) {
+            let key = ConfigKey::new(&parts[0], &parts[1], &parts[2]);
+            assert_eq!(ConfigKey::of_group_key(&key.group_key(key.namespace())), Some(key));
+        }
+
+        #[test]
+        fn any_text_of_two_or_three_parts_is_a_group_key(text in "(?s)(.|[+%]){0,12}") {
+            assert_eq!(ConfigKey::of_group_key(&text).is_some(), matches!(text.matches('+').count(), 1 | 2));
+        }
+    }
+
     #[test]
     fn a_group_key_escapes_its_separator() {
         let key = ConfigKey::new("dev", "G", "a+b%");
