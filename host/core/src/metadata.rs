@@ -29,10 +29,16 @@ fn write(block: &mut String, text: &str) {
 
 /// Takes off what [`write`] wrote first.
 fn take<'a>(block: &mut &'a str) -> Option<&'a str> {
-    let digits = block.bytes().position(|digit| usize::from(digit) < BASE)? + 1;
-    let (length, rest) = block.split_at_checked(digits)?;
-    let length = length.bytes().rfold(0, |sum, digit| sum * BASE + usize::from(digit) % BASE);
-    let (text, rest) = rest.split_at_checked(length)?;
+    let (mut length, mut worth, mut rest) = (0, 1, block.chars());
+    loop {
+        let digit = rest.next()? as usize;
+        length += digit % BASE * worth;
+        if digit < BASE {
+            break;
+        }
+        worth *= BASE;
+    }
+    let (text, rest) = rest.as_str().split_at_checked(length)?;
     *block = rest;
     Some(text)
 }

@@ -9,12 +9,14 @@ use crate::time::Millis;
 pub const SLOT: u64 = 10;
 /// Slots in one turn: 4096 × 10 ms = 41 s. Later timers wait in their slot for their turn.
 const SLOTS: u64 = 4096;
+/// Numbers that have a bit for each slot.
+const WORDS: usize = (SLOTS / 64) as usize;
 
 /// Timers carrying a `T` each.
 #[derive(Debug)]
 pub struct Wheel<T> {
     slots: Vec<Vec<(u64, T)>>,
-    occupied: Vec<u64>,
+    occupied: [u64; WORDS],
     /// the next slot to fire
     cursor: u64,
     /// whether time has begun; before that the cursor follows the earliest timer
@@ -25,7 +27,7 @@ pub struct Wheel<T> {
 impl<T> Default for Wheel<T> {
     fn default() -> Self {
         let slots = (0..SLOTS).map(|_| Vec::new()).collect();
-        Self { slots, occupied: vec![0; (SLOTS / 64) as usize], cursor: 0, advanced: false, len: 0 }
+        Self { slots, occupied: [0; WORDS], cursor: 0, advanced: false, len: 0 }
     }
 }
 
@@ -88,13 +90,15 @@ impl<T> Wheel<T> {
 
     /// Distance from slot `from` to the next occupied one, within one turn.
     fn next_occupied(&self, from: usize) -> Option<u64> {
-        let words = self.occupied.len();
-        for step in 0..=words {
-            let word = (from / 64 + step) % words;
+        if self.len == 0 {
+            return None;
+        }
+        for step in 0..=WORDS {
+            let word = (from / 64 + step) % WORDS;
             let mut bits = self.occupied[word];
             if step == 0 {
                 bits &= u64::MAX << (from % 64);
-            } else if step == words {
+            } else if step == WORDS {
                 bits &= !(u64::MAX << (from % 64));
             }
             if bits != 0 {

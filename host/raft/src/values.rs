@@ -42,7 +42,9 @@ pub(crate) fn decode<T: DeserializeOwned>(
     bytes: &[u8],
     what: impl FnOnce() -> String,
 ) -> Result<T, TxnError> {
-    serde_json::from_slice(bytes).map_err(|error| TxnError::undecodable(what(), error))
+    // Checked once as a whole, which is quicker than string by string.
+    let text = std::str::from_utf8(bytes).map_err(serde::de::Error::custom);
+    text.and_then(serde_json::from_str).map_err(|error| TxnError::undecodable(what(), error))
 }
 
 /// Writes JSON; `what` names the row in the error.

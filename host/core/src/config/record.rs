@@ -39,14 +39,10 @@ impl FromStr for Md5 {
     type Err = NoMd5;
 
     fn from_str(text: &str) -> Result<Self, NoMd5> {
-        let mut bytes = [0; 16];
         if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(NoMd5);
         }
-        for (byte, at) in bytes.iter_mut().zip((0..).step_by(2)) {
-            *byte = u8::from_str_radix(&text[at..at + 2], 16).map_err(|_| NoMd5)?;
-        }
-        Ok(Self(bytes))
+        u128::from_str_radix(text, 16).map(|number| Self(number.to_be_bytes())).map_err(|_| NoMd5)
     }
 }
 

@@ -76,7 +76,7 @@ impl Naming {
     /// The same for all ephemeral instances of a service, whose settings have changed.
     pub(super) fn aim_all(&mut self, now: Millis, service: &ServiceKey) {
         let Some(known) = self.registry.services.get(service).filter(|known| known.ephemeral) else { return };
-        let clients: Vec<ClientId> = known.publications.keys().cloned().collect();
+        let clients: Vec<ClientId> = known.sorted().map(|(client, _)| client.clone()).collect();
         clients.iter().for_each(|client| self.aim(now, client, service));
     }
 

@@ -109,7 +109,7 @@ impl Publication {
 #[derive(Debug)]
 pub(super) struct Service {
     pub ephemeral: bool,
-    pub publications: BTreeMap<ClientId, Publication>,
+    pub publications: HashMap<ClientId, Publication>,
     /// since when nobody publishes
     pub empty_since: Option<Millis>,
     /// whether anybody has published since this node started
@@ -120,6 +120,13 @@ pub(super) struct Service {
 }
 
 impl Service {
+    /// By client: in the same order on every member.
+    pub(super) fn sorted(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
+        let mut all: Vec<_> = self.publications.iter().collect();
+        all.sort_unstable_by_key(|(client, _)| *client);
+        all.into_iter()
+    }
+
     /// A client has `new` in place of `gone`.
     fn follow(&mut self, gone: &[Arc<Instance>], new: &[Arc<Instance>], overlays: Option<&Overlays>) {
         self.draft.take_if(|draft| !draft.follow(gone, new, overlays));
@@ -181,6 +188,12 @@ pub(super) struct Registry {
     pub remembered: Remembered,
 }
 
+fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
+    if map.len() < map.capacity() / 4 {
+        map.shrink_to(map.len() * 2);
+    }
+}
+
 impl Registry {
     /// The service, made now if it is new.
     pub(super) fn service(&mut self, now: Millis, key: &ServiceKey, ephemeral: bool) -> &mut Service {
@@ -189,7 +202,7 @@ impl Registry {
         }
         self.services.entry(key.clone()).or_insert_with(|| Service {
             ephemeral,
-            publications: BTreeMap::new(),
+            publications: HashMap::new(),
             empty_since: Some(now),
             ever_published: false,
             snapshot: None,
@@ -229,11 +242,6 @@ impl Registry {
 
     /// Gives back the room of what has gone, once most of it is unused.
     pub(super) fn give_back(&mut self) {
-        fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
-            if map.len() < map.capacity() / 4 {
-                map.shrink_to(map.len() * 2);
-            }
-        }
         shrink(&mut self.clients);
         shrink(&mut self.services);
         shrink(&mut self.subscribers);
@@ -281,6 +289,7 @@ impl Registry {
     pub(super) fn unpublish(&mut self, now: Millis, id: &ClientId, key: &ServiceKey) -> Option<Publication> {
         let service = self.services.get_mut(key)?;
         let former = service.publications.remove(id)?;
+        shrink(&mut service.publications);
         service.follow(&former.instances, &[], self.overlays.get(key));
         if service.publications.is_empty() {
             service.empty_since = Some(now);
@@ -331,11 +340,13 @@ impl Registry {
         let Some(service) = self.services.get_mut(key) else {
             return self.remembered.has(key).then(|| of(&Draft::of(remembered, overlays), true));
         };
-        let draft = service.draft.get_or_insert_with(|| {
-            let published = service.publications.values().flat_map(|known| known.instances.iter());
+        let draft = service.draft.take().unwrap_or_else(|| {
+            let published = service.sorted().flat_map(|(_, known)| known.instances.iter());
             Draft::of(published.chain(remembered.filter(|_| service.ephemeral)), overlays)
         });
-        Some(service.snapshot.insert(of(draft, service.ephemeral)).clone())
+        service.snapshot = Some(of(&draft, service.ephemeral));
+        service.draft = Some(draft);
+        service.snapshot.clone()
     }
 }
 

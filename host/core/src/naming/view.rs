@@ -152,8 +152,7 @@ impl Naming {
     /// Who publishes into a service.
     pub fn publishers(&self, service: &ServiceKey) -> Vec<PublisherView> {
         let Some(known) = self.registry.services.get(service) else { return Vec::new() };
-        let each = known.publications.iter();
-        each.flat_map(|(id, p)| p.instances.iter().map(|i| view(id, service, i))).collect()
+        known.sorted().flat_map(|(id, p)| p.instances.iter().map(|i| view(id, service, i))).collect()
     }
 
     /// Who subscribes to a service.
@@ -165,7 +164,8 @@ impl Naming {
     pub fn explain(&self, now: Millis, service: &ServiceKey, ip: &str, port: u16) -> Option<Explanation> {
         let publications = &self.registry.services.get(service)?.publications;
         let here = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
-        let (client, publication) = publications.iter().find(|(_, p)| p.instances.iter().any(here))?;
+        let found = publications.iter().filter(|(_, p)| p.instances.iter().any(here));
+        let (client, publication) = found.min_by_key(|(client, _)| *client)?;
         let instance = self.registry.seen(service, publication.instances.iter().find(|i| here(i))?);
         let (profile, origins) = self.explain_profile(service, &instance.cluster);
         let settings = self.cluster_settings(service, &instance.cluster);
