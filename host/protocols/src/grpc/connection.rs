@@ -247,6 +247,11 @@ impl Connection {
         self.outbox().overdue(now, patience)
     }
 
+    /// Whether something waits to be sent.
+    pub(super) fn has_news(&self) -> bool {
+        self.outbox().blocked().is_some()
+    }
+
     /// Whether the client has taken nothing of what waits for it for too long.
     pub(super) fn is_stuck(&self, now: Millis) -> bool {
         self.outbox().blocked().is_some_and(|since| now.since(since) > BLOCKED)

@@ -20,7 +20,7 @@ use muster_base::tasks::{TaskError, Tasks};
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::Status;
@@ -68,9 +68,20 @@ impl<'a> Transport<'a> {
         let mut handshake = Box::new(builder().handshake(&socket));
         let mut http2 = socket.drive(move |context| handshake.poll_unpin(context)).await??;
         let serving = socket.drive(|context| {
+            // The library wakes whoever polled it last when it is given something to send. That would be this task, for a turn in
+            // which nothing is left to do: so it is told whom to wake only after the answers that are ready now.
+            // A push does not wait for that: its idle turn comes when all other subscribers have theirs.
+            let mut accepted = if self.connection.has_news() {
+                Poll::Pending
+            } else {
+                http2.poll_accept(&mut Context::from_waker(Waker::noop()))?
+            };
             loop {
-                self.advance(context);
-                match ready!(http2.poll_accept(context)?) {
+                if accepted.is_pending() {
+                    self.advance(context);
+                    accepted = http2.poll_accept(context)?;
+                }
+                match ready!(std::mem::replace(&mut accepted, Poll::Pending)) {
                     Some((request, respond)) => self.route(request, respond, context),
                     None => return Poll::Ready(Ok(())),
                 }
