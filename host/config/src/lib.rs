@@ -225,9 +225,13 @@ impl Configs {
         self.store.read_barrier().await
     }
 
-    /// What `reader` sees of `key`, where its text is in memory; none where the store has to be asked.
-    pub fn at_hand(&self, key: &ConfigKey, reader: Reader<'_>) -> Option<Option<Found>> {
-        self.look(key, &|config| visible(config, reader)).ok()
+    /// The version of `key` that is chosen, where its text is in memory; none where the store has to be asked.
+    fn at_hand(
+        &self,
+        key: &ConfigKey,
+        choose: impl Fn(&Config) -> Option<(String, Md5)>,
+    ) -> Option<Option<Found>> {
+        self.look(key, &choose).ok()
     }
 
     /// What `reader` sees of `key`.

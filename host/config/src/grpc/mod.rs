@@ -334,6 +334,7 @@ impl Subscriber {
         }
         let names = registered.entry(key.clone()).or_default();
         names.retain(|name| name.tenant.as_deref() != tenant);
+        names.reserve_exact(1); // hardly ever a second one
         names.push(Registered { tenant: tenant.map(Into::into), md5: md5.to_owned() });
         drop(registered);
         index.listen(key, self.number, self.clone());

@@ -18,7 +18,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// The tag in the header of the request.
 pub(super) fn tag<'c>(call: &'c Call<'_>) -> Option<&'c str> {
-    let tag = call.head.headers.get("vipserver-tag").and_then(|value| value.to_str().ok());
+    let tag = call.head.headers.get(super::text::VIPSERVER_TAG).and_then(|value| value.to_str().ok());
     tag.map(str::trim).filter(|tag| !tag.is_empty())
 }
 
@@ -164,8 +164,11 @@ pub(super) fn at_hand(call: &Call<'_>) -> Result<Option<Option<Found>>, ApiError
     if call.params.get("consistency").is_some() {
         return Ok(None);
     }
-    let (key, ip) = (key(call)?, call.client());
-    Ok(call.app.configs.at_hand(&key, reader(call, &ip)))
+    // Only gray versions ask who reads, and few configurations have any.
+    Ok(call.app.configs.at_hand(&key(call)?, |config| {
+        let ip = if config.gray.is_empty() { String::new() } else { call.client() };
+        crate::visible(config, reader(call, &ip))
+    }))
 }
 
 /// What the client sees of the configuration that it names.

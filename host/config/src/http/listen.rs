@@ -11,9 +11,10 @@ use muster_core::ids::PUBLIC;
 use muster_core::validate;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply::{self, Body, Reply};
-use muster_protocols::http::router::Outcome;
+use muster_protocols::http::router::{Hold, Outcome};
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::time::Duration;
 
 const WORD: char = '\u{2}';
@@ -28,18 +29,17 @@ const LEAST: Duration = Duration::from_secs(10);
 const LONGEST: Duration = Duration::from_secs(120);
 
 /// A configuration as the client named it.
-struct Line<'a> {
-    data_id: &'a str,
-    group: &'a str,
+struct Line {
+    key: ConfigKey,
     /// none where it named none, or a blank one: it is answered alike (C-057 to C-060)
-    tenant: Option<&'a str>,
+    tenant: Option<Box<str>>,
 }
 
 fn invalid() -> ApiError {
     ApiError::illegal("invalid probeModify")
 }
 
-fn parse(text: &str) -> Result<Vec<(Line<'_>, Watched)>, ApiError> {
+fn parse(text: &str) -> Result<Vec<(Line, Watched)>, ApiError> {
     let lines = text.split(LINE).filter(|line| !line.is_empty());
     let lines = lines.map(|line| {
         let words: Vec<&str> = line.split(WORD).collect();
@@ -55,14 +55,14 @@ fn parse(text: &str) -> Result<Vec<(Line<'_>, Watched)>, ApiError> {
         validate::namespace(tenant.unwrap_or_default())?;
         let watched =
             Watched { key: ConfigKey::new(tenant.unwrap_or_default(), group, data_id), md5: md5.to_owned() };
-        Ok((Line { data_id, group, tenant }, watched))
+        Ok((Line { key: watched.key.clone(), tenant: tenant.map(Into::into) }, watched))
     });
     let lines: Vec<_> = lines.take(MOST + 1).collect::<Result<_, _>>()?;
     if lines.is_empty() || lines.len() > MOST { Err(invalid()) } else { Ok(lines) }
 }
 
 /// Answers which of the client's configurations are out of date: now, or when one becomes so.
-pub(super) async fn poll(call: &Call<'_>) -> Outcome {
+pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
     let text = call.params.raw("Listening-Configs").unwrap_or_default();
     // Some clients encode it twice.
     let decoded = percent_encoding::percent_decode_str(text).decode_utf8_lossy();
@@ -78,24 +78,27 @@ pub(super) async fn poll(call: &Call<'_>) -> Outcome {
     let asker = Asker { ip: call.client(), tag: ask::tag(call).map(str::to_owned) };
     let index = call.app.configs.index();
     let outdated = index.outdated(&asker, &watched);
-    let Some(patience) = header("long-pulling-timeout") else { return Ok(short(&lines, &outdated)) };
+    let Some(patience) = header("long-pulling-timeout") else {
+        return Ok(Box::pin(ready(short(&lines, &outdated))));
+    };
     let patience: u64 = patience.trim().parse().map_err(|_| ApiError::not_a_number(patience))?;
     let at_once =
         header("long-pulling-timeout-no-hangup").is_some_and(|word| word.eq_ignore_ascii_case("true"));
     if at_once || !outdated.is_empty() {
-        return Ok(answer(&changed(&lines, &outdated)));
+        return Ok(Box::pin(ready(answer(&changed(&lines, &outdated)))));
     }
     let hold = Duration::from_millis(patience).saturating_sub(EARLIER).clamp(LEAST, LONGEST);
-    Ok(answer(&changed(&lines, &index.wait(asker, watched, hold).await)))
+    let index = index.clone();
+    Ok(Box::pin(async move { answer(&changed(&lines, &index.wait(asker, watched, hold).await)) }))
 }
 
 /// The lines that are out of date, encoded as a form is (C-061); nothing when there are none.
-fn changed(lines: &[Line<'_>], outdated: &[usize]) -> String {
+fn changed(lines: &[Line], outdated: &[usize]) -> String {
     let mut text = String::new();
-    for Line { data_id, group, tenant } in outdated.iter().filter_map(|place| lines.get(*place)) {
-        text.extend([*data_id, "\u{2}", *group]);
+    for Line { key, tenant } in outdated.iter().filter_map(|place| lines.get(*place)) {
+        text.extend([key.data_id(), "\u{2}", key.group()]);
         if let Some(tenant) = tenant {
-            text.extend(["\u{2}", *tenant]);
+            text.extend(["\u{2}", tenant]);
         }
         text.push(LINE);
     }
@@ -110,10 +113,10 @@ fn answer(changed: &str) -> Reply {
 }
 
 /// A client that does not wait. Old ones look into the headers.
-fn short(lines: &[Line<'_>], outdated: &[usize]) -> Reply {
+fn short(lines: &[Line], outdated: &[usize]) -> Reply {
     let new = changed(lines, outdated);
     let named = outdated.iter().filter_map(|place| lines.get(*place));
-    let old: String = named.map(|line| format!("{}:{};", line.data_id, line.group)).collect();
+    let old: String = named.map(|line| format!("{}:{};", line.key.data_id(), line.key.group())).collect();
     let mut reply = answer(&new);
     for (name, text) in [("probe-modify-response", old), ("probe-modify-response-new", new)] {
         if let Ok(value) = HeaderValue::from_str(&text) {
@@ -187,6 +190,27 @@ mod tests {
         assert_eq!(said("a\u{2}G\u{2}\u{2}dev\u{1}"), "a%02G%02dev%01");
         assert_eq!(said("a\u{2}G\u{2}\u{2}\u{1}"), "a%02G%01");
         assert_eq!(said("a\u{2}G\u{2}\u{2}public\u{1}b\u{2}G\u{2}\u{1}"), "a%02G%02public%01b%02G%01");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn c061_any_lines_are_answered_without_their_digests(
+            lines in proptest::collection::vec(("[aZ_.:-]{1,5}\u{2}[aZ_.:-]{1,5}", "[0-9a-f]{0,32}", "(\u{2}[a-z-]{1,6})?"), 1..6),
+        ) {
+            let (mut asked, mut wanted) = (String::new(), String::new());
+            for (name, md5, tenant) in &lines {
+                asked.extend([name, "\u{2}", md5, tenant, "\u{1}"]);
+                wanted.extend([name, tenant, "\u{1}"]);
+            }
+            assert_eq!(percent_encoding::percent_decode_str(&answered(&asked).unwrap()).decode_utf8_lossy(), wanted);
+        }
+
+        #[test]
+        fn c068_any_text_is_refused_or_answered_line_by_line(text in "(?s)(a\u{2}G|a\u{2}|\u{1}|\u{2}|.){0,8}") {
+            if let Ok(answer) = answered(&text) {
+                assert_eq!(answer.matches("%01").count(), text.split(LINE).filter(|line| !line.is_empty()).count());
+            }
+        }
     }
 
     #[test]

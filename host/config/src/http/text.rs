@@ -13,7 +13,7 @@ const MD5: HeaderName = HeaderName::from_static("content-md5");
 const ENCRYPTED_KEY: HeaderName = HeaderName::from_static("encrypted-data-key");
 const IS_BETA: HeaderName = HeaderName::from_static("isbeta");
 const TAG: HeaderName = HeaderName::from_static("tag");
-const VIPSERVER_TAG: HeaderName = HeaderName::from_static("vipserver-tag");
+pub(super) const VIPSERVER_TAG: HeaderName = HeaderName::from_static("vipserver-tag");
 
 /// The answer to whoever asks for what is not there (C-026).
 pub(super) const MISSING: &str = "config data not exist";
@@ -62,9 +62,9 @@ pub(super) fn bare(found: &Found) -> Reply {
 
 /// Nothing that is to be kept by whoever passes it on.
 pub(super) fn not_kept(headers: &mut HeaderMap) {
-    headers.insert(PRAGMA, HeaderValue::from_static("no-cache"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache,no-store"));
-    headers.insert(EXPIRES, HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT"));
+    headers.insert(PRAGMA, const { HeaderValue::from_static("no-cache") });
+    headers.insert(CACHE_CONTROL, const { HeaderValue::from_static("no-cache,no-store") });
+    headers.insert(EXPIRES, const { HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT") });
 }
 
 /// Says of a text what it is (C-027, C-030).

@@ -11,7 +11,7 @@ use muster_core::config::BETA;
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply::{self, Reply};
 use muster_protocols::http::router::{DELETE, Family, GET, Gate, Outcome, POST, Routes, Run, Version};
-use muster_protocols::{held, later, soon};
+use muster_protocols::{later, soon};
 use serde::Serialize;
 use serde_json::json;
 
@@ -26,7 +26,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     table.write(CLIENT.with_file(), POST, path, later!(publish));
     table.read(CLIENT, GET, path, soon!(get_at_once, get));
     table.write(CLIENT, DELETE, path, later!(delete));
-    table.read(CLIENT, POST, "/v1/cs/configs/listener", held!(listen::poll));
+    table.read(CLIENT, POST, "/v1/cs/configs/listener", Run::Held(listen::poll));
     table.read(ADMIN, GET, "/v1/cs/configs/listener", later!(listen::v1_of_config));
     table.read(ADMIN, GET, "/v1/cs/listener", later!(listen::v1_of_client));
     table.read(ADMIN, GET, "/v1/cs/configs/catalog", later!(catalog));

@@ -5,10 +5,15 @@ use super::params::Params;
 use crate::access::{Credentials, SIGNED, Signed};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::header::{AUTHORIZATION, HOST, ORIGIN};
+use http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, Uri};
 use std::net::{IpAddr, SocketAddr};
+
+// Names of parameters, and of headers. Every beat is searched for them: as text each would be parsed every time.
+static TOKEN: HeaderName = HeaderName::from_static("accesstoken");
+static USERNAME: HeaderName = HeaderName::from_static("username");
+static PASSWORD: HeaderName = HeaderName::from_static("password");
 
 /// The header `Authorization`, read once.
 pub(super) struct Presented<'a> {
@@ -33,13 +38,13 @@ impl<'a> Presented<'a> {
         (head, params, body): (&'a Parts, &'a Params<'_>, &'a [u8]),
         from: impl FnOnce() -> IpAddr,
     ) -> Credentials<'a> {
-        let header = |name: &str| {
+        let header = |name: &HeaderName| {
             let value = head.headers.get(name).and_then(|value| value.to_str().ok());
             value.filter(|value| !value.trim().is_empty())
         };
-        let given = |name: &str| params.credential(name).or_else(|| header(name));
-        let token = self.token.or_else(|| given("accessToken").map(str::trim));
-        let login = || given("username").map(str::trim).zip(given("password"));
+        let given = |name: &HeaderName| params.credential(name.as_str()).or_else(|| header(name));
+        let token = self.token.or_else(|| given(&TOKEN).map(str::trim));
+        let login = || given(&USERNAME).map(str::trim).zip(given(&PASSWORD));
         let basic = || self.basic.as_ref().map(|(name, password)| (&**name, &**password));
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
         let signed = Signed { method: head.method.as_str(), target, body };

@@ -8,7 +8,7 @@ use super::error::{ApiError, Dialect};
 use super::params::Params;
 use super::recorder::Recorder;
 use super::reply::{self, Reply};
-use super::router::{Answer, Family, Found, Outcome, Route, Router, Running, Version};
+use super::router::{Answer, Family, Found, Hold, Route, Router, Running, Version};
 use super::settings::{Limits, Settings};
 use crate::access::{self, Denied, is_free};
 use crate::pace;
@@ -81,6 +81,12 @@ pub(super) struct Waiting<B> {
     began: Instant,
 }
 
+/// What a handler has made of a request.
+enum Handled {
+    Answered(Reply),
+    Held(Hold),
+}
+
 /// A request without its body.
 #[derive(Clone, Copy)]
 struct Heard<'a> {
@@ -134,16 +140,27 @@ impl Front {
         B: http_body::Body<Data = Bytes> + Unpin,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let Waiting { route, peer, head, body, began } = *waiting;
-        let path = self.inside(&head).unwrap_or(head.uri.path());
-        let heard = Heard { route: &route, peer, head: &head, path };
-        let outcome = match read(&head, body, self.settings.limits).await {
-            Ok(body) => self.run(heard, &body).await,
-            Err(error) => Err(error),
+        let (route, began) = (waiting.route.clone(), waiting.began);
+        let counted = |reply: Reply| {
+            route.answers.count(reply.status(), began.elapsed());
+            reply
         };
-        let reply = outcome.unwrap_or_else(|error| refuse(&head, &route.family, &error));
-        route.answers.count(reply.status(), began.elapsed());
-        reply
+        // Boxed, so that none of its kilobytes stay with a request that is held.
+        let handled = Box::pin(async move {
+            let Waiting { route, peer, head, body, .. } = *waiting;
+            let path = self.inside(&head).unwrap_or(head.uri.path());
+            let heard = Heard { route: &route, peer, head: &head, path };
+            let handled = match read(&head, body, self.settings.limits).await {
+                Ok(body) => self.run(heard, &body).await,
+                Err(error) => Err(error),
+            };
+            handled.unwrap_or_else(|error| Handled::Answered(refuse(&head, &route.family, &error)))
+        });
+        let hold = match handled.await {
+            Handled::Answered(reply) => return counted(reply),
+            Handled::Held(hold) => hold,
+        };
+        counted(hold.await)
     }
 
     /// The path as routes know it; none outside of the context path.
@@ -231,7 +248,7 @@ impl Front {
         self.guard.record(&asked.who, asked.client(), what, answer)
     }
 
-    async fn run(&self, heard: Heard<'_>, body: &Bytes) -> Outcome {
+    async fn run(&self, heard: Heard<'_>, body: &Bytes) -> Result<Handled, ApiError> {
         let Heard { route, head, .. } = heard;
         let kind = ContentType::of(&head.headers);
         let form = kind.form(body);
@@ -244,7 +261,7 @@ impl Front {
         self.gates.iter().try_for_each(|gate| gate.check(heard.path, &params))?;
         let asked = self.asked(heard, (params, body, sent.file), who);
         let outcome = match route.handler.run(&asked) {
-            Running::Done(outcome) => outcome,
+            Running::Done(outcome) => outcome.map(Handled::Answered),
             Running::Later(answer) => {
                 let answer = self.recorded(route, &asked, answer);
                 let limits = &self.settings.limits;
@@ -252,8 +269,9 @@ impl Front {
                 let answer = timeout(patience, answer).await;
                 answer
                     .unwrap_or_else(|_| Err(ApiError::unavailable(&"not answered in time, try again later")))
+                    .map(Handled::Answered)
             }
-            Running::Held(answer) => answer.await,
+            Running::Held(hold) => hold.map(Handled::Held),
         };
         match kind.other() {
             Some(kind) if !body.is_empty() => outcome.map_err(|error| error.beside_body_of(kind)),

@@ -27,8 +27,7 @@ pub use router::{Answer, Outcome, Router, Routes, Run, Table};
 pub use server::serve;
 pub use settings::{Compatibility, Limits, Settings};
 
-/// Whether a request waits for something to happen, or is answered as soon as its handler is done: `later!(handler)` and
-/// `held!(handler)` make a [`Run`] of an asynchronous function that takes a [`Call`], and more arguments where they are given.
+/// `later!(handler)` makes a [`Run`] of an asynchronous function that takes a [`Call`], and more arguments where they are given.
 #[macro_export]
 macro_rules! later {
     ($handler:path $(, $more:expr)*) => {
@@ -41,13 +40,5 @@ macro_rules! later {
 macro_rules! soon {
     ($at_once:path, $handler:path) => {
         $crate::http::Run::Soon($at_once, |call| Box::pin(async move { $handler(&call).await }))
-    };
-}
-
-/// See [`later!`].
-#[macro_export]
-macro_rules! held {
-    ($handler:path $(, $more:expr)*) => {
-        $crate::http::Run::Held(|call| Box::pin(async move { $handler(&call $(, $more)*).await }))
     };
 }

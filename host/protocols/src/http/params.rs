@@ -1,6 +1,7 @@
 //! Parameters: query string first, then form body, for every method.
 
 use super::error::ApiError;
+use memchr::{memchr_iter, memchr2};
 use std::borrow::Cow;
 use std::str::FromStr;
 
@@ -30,8 +31,10 @@ impl<'a> Params<'a> {
             return Ok(Self::default());
         }
         let mut pairs = Vec::with_capacity(16);
-        split(query.as_bytes(), &mut pairs)?;
-        split(form, &mut pairs)?;
+        split(query, &mut pairs)?;
+        if !form.is_empty() {
+            split(std::str::from_utf8(form).map_err(|_| not_utf8(form))?, &mut pairs)?;
+        }
         Ok(Self(pairs))
     }
 
@@ -57,17 +60,17 @@ impl<'a> Params<'a> {
 
     /// All pairs, values trimmed.
     pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (name.as_ref(), value.trim()))
+        self.0.iter().map(|(name, value)| (name.as_ref(), trimmed(value)))
     }
 
     /// The first value of `name`, trimmed; none when it is missing or blank.
+    #[inline]
     pub fn get(&self, name: &str) -> Option<&str> {
-        let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
-        let value = value.trim();
-        (!value.is_empty()).then_some(value)
+        self.raw(name).map(trimmed).filter(|value| !value.is_empty())
     }
 
     /// The first value of `name` as it was sent; none when it is missing.
+    #[inline] // a name that is known where it is asked for is compared as a few numbers
     pub fn raw(&self, name: &str) -> Option<&str> {
         let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
         Some(&**value)
@@ -85,6 +88,7 @@ impl<'a> Params<'a> {
     }
 
     /// The value of `name`, or `default`.
+    #[inline]
     pub fn or<'s>(&'s self, name: &str, default: &'s str) -> &'s str {
         self.get(name).unwrap_or(default)
     }
@@ -93,6 +97,7 @@ impl<'a> Params<'a> {
     ///
     /// # Errors
     /// [`ApiError::missing`].
+    #[inline]
     pub fn required(&self, name: &'static str) -> Result<&str, ApiError> {
         self.get(name).ok_or_else(|| ApiError::missing(name))
     }
@@ -137,17 +142,33 @@ pub fn check_charset(name: &str, value: &str, charset: Option<&str>) -> Result<(
     }
 }
 
-fn split<'a>(text: &'a [u8], pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Result<(), ApiError> {
-    let mut rest = std::str::from_utf8(text).map_err(|_| not_utf8(text))?;
-    while !rest.is_empty() {
-        let (piece, more) = cut(rest, b'&');
-        rest = more;
+/// Hardly any value has blanks around it, and two bytes tell that.
+fn trimmed(text: &str) -> &str {
+    match text.as_bytes() {
+        [first, .., last] if first.is_ascii_graphic() && last.is_ascii_graphic() => text,
+        _ => text.trim(),
+    }
+}
+
+fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Result<(), ApiError> {
+    // One search passes over all pairs that have nothing encoded, which are most.
+    let next_encoded = |from: usize| memchr2(b'%', b'+', &text.as_bytes()[from..]).map(|at| from + at);
+    let (mut start, mut encoded) = (0, next_encoded(0));
+    for end in memchr_iter(b'&', text.as_bytes()).chain([text.len()]) {
+        let piece = &text[start..end];
+        start = end + 1;
         if piece.is_empty() {
             continue;
         }
         let (name, value) = cut(piece, b'=');
-        let name = decode(name).ok_or_else(|| ApiError::not_utf8(name))?;
-        let value = decode(value).ok_or_else(|| ApiError::not_utf8(&name))?;
+        let (name, value) = if encoded.is_some_and(|at| at < end) {
+            encoded = next_encoded(end);
+            let name = decode(name).ok_or_else(|| ApiError::not_utf8(name))?;
+            let value = decode(value).ok_or_else(|| ApiError::not_utf8(&name))?;
+            (name, value)
+        } else {
+            (name.into(), value.into())
+        };
         if pairs.len() == MOST {
             return Err(ApiError::too_many_params(MOST));
         }
@@ -229,6 +250,16 @@ mod tests {
             let wanted: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
             assert_eq!(Params::parse(Some(text), b"").unwrap().0, wanted, "{text}");
             assert_eq!(Params::parse(None, text.as_bytes()).unwrap().0, wanted, "{text}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_query_is_read_as_a_browser_would(text in "([a=&+ \u{e9}]|%2B|%26|%C3%A9|%z){0,60}") {
+            let wanted: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
+            let params = Params::parse(Some(&text), b"").unwrap();
+            assert!(params.pairs().eq(wanted.iter().map(|(name, value)| (&**name, value.trim()))));
+            assert_eq!(params.0, wanted);
         }
     }
 

@@ -16,6 +16,8 @@ use std::time::Duration;
 pub type Outcome = Result<Reply, ApiError>;
 /// What an asynchronous handler answers.
 pub type Answer<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
+/// A reply that comes when something has happened.
+pub type Hold = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
 /// A handler, for routes that work on `S`.
 pub enum Run<S> {
@@ -25,15 +27,16 @@ pub enum Run<S> {
     Soon(fn(&Call<'_, S>) -> Option<Outcome>, for<'a> fn(Call<'a, S>) -> Answer<'a>),
     /// Asks a loop, a plugin or the store. See [`later!`](crate::later).
     Later(for<'a> fn(Call<'a, S>) -> Answer<'a>),
-    /// Waits for something to happen, for as long as it has bounded itself. See [`held!`](crate::held).
-    Held(for<'a> fn(Call<'a, S>) -> Answer<'a>),
+    /// Waits for something to happen, for as long as it has bounded itself. It takes along what it needs: the request and its
+    /// buffers are given back meanwhile.
+    Held(fn(&Call<'_, S>) -> Result<Hold, ApiError>),
 }
 
 /// What a handler does with a request.
 pub(super) enum Running<'a> {
     Done(Outcome),
     Later(Answer<'a>),
-    Held(Answer<'a>),
+    Held(Result<Hold, ApiError>),
 }
 
 /// A handler with the state that it works on.
@@ -69,7 +72,7 @@ impl<S: Send + Sync + 'static> Handler for Bound<S> {
         match self.run {
             Run::Now(handler) => Running::Done(handler(&call)),
             Run::Soon(_, handler) | Run::Later(handler) => Running::Later(handler(call)),
-            Run::Held(handler) => Running::Held(handler(call)),
+            Run::Held(handler) => Running::Held(handler(&call)),
         }
     }
 }

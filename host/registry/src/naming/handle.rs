@@ -258,6 +258,11 @@ impl NamingHandle {
         self.step(move |naming, now| naming.subscribe(now, subscription)).await
     }
 
+    /// The same where nothing has to be waited for; answers whether it was done.
+    pub fn subscribe_at_once(&self, subscription: Subscription) -> bool {
+        self.at_once(|naming, now| naming.subscribe(now, subscription)).is_some()
+    }
+
     /// Whether there is such a service.
     pub fn service_exists(&self, service: &ServiceKey) -> bool {
         self.published.get(service).is_some()

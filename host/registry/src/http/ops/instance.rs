@@ -10,6 +10,7 @@ use crate::http::params::is_true;
 use crate::http::problems::unfit;
 use crate::http::reply::Body;
 use crate::wire;
+use arcstr::ArcStr;
 use bytes::Bytes;
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::instance::{Instance, Overlay};
@@ -35,6 +36,10 @@ pub(crate) async fn register(call: &Call<'_>) -> Result<(), ApiError> {
 /// # Errors
 /// As [`register`].
 pub(crate) fn register_at_once(call: &Call<'_>) -> Option<Result<(), ApiError>> {
+    // Asked first, so that a persistent one is not read twice.
+    if forms::ephemeral(call) == Ok(false) {
+        return None;
+    }
     let (service, instance) = match forms::instance(call) {
         Ok((service, instance)) if instance.ephemeral => (service, instance),
         Ok(_) => return None,
@@ -176,8 +181,10 @@ pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result
     }
     let service = forms::service(call)?;
     call.app.lists.is_known(&service)?;
-    let Asked { clusters, healthy_only, port, cache_millis, .. } = asked(call, names)?;
-    if port.is_some() {
+    let Asked { clusters, healthy_only, ip, port, cache_millis } = asked(call, names)?;
+    if let Some(port) = port
+        && !call.app.naming.subscribe_at_once(subscription(call, &service, ip, port, clusters))
+    {
         return Ok(None);
     }
     let hosts = call.app.lists.unfiltered(&service, clusters, healthy_only);
@@ -192,8 +199,11 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
     let service = forms::service(call)?;
     consistent(call, &service).await?;
     let Asked { clusters, healthy_only, ip, port, cache_millis } = asked(call, names)?;
-    if let Some(port) = port {
-        subscribe(call, &service, ip, port, clusters).await;
+    if let Some(port) = port
+        && let Err(error) = call.app.naming.subscribe(subscription(call, &service, ip, port, clusters)).await
+    {
+        // It gets its list all the same, and asks again before long.
+        tracing::warn!(%service, %error, "a subscriber was not remembered");
     }
     let peer = call.peer.ip().to_string();
     let (hosts, protected) =
@@ -224,21 +234,23 @@ pub(crate) fn hosts_at_once(call: &Call<'_>, clusters: &str) -> Result<Option<By
     Ok(call.app.lists.unfiltered(&service, clusters, false).map(|(hosts, _)| hosts))
 }
 
-/// A subscriber that does not say where it listens is taken to listen where it asks from. One that cannot be
-/// remembered now gets its list all the same: it asks again before long.
-async fn subscribe(call: &Call<'_>, service: &ServiceKey, ip: Option<&str>, port: u16, clusters: &str) {
-    let ip = ip.map_or_else(|| call.peer.ip().to_string(), str::to_owned);
-    let subscription = Subscription {
+/// A subscriber that does not say where it listens is taken to listen where it asks from.
+fn subscription(
+    call: &Call<'_>,
+    service: &ServiceKey,
+    ip: Option<&str>,
+    port: u16,
+    clusters: &str,
+) -> Subscription {
+    let ip: ArcStr = ip.map_or_else(|| call.peer.ip().to_string().into(), Into::into);
+    Subscription {
         client: ClientId::address(&ip, port, true),
         service: service.clone(),
-        ip: ip.into(),
+        ip,
         port,
         clusters: clusters.into(),
         agent: call.agent().into(),
         app: call.params.or("app", "unknown").into(),
-    };
-    if let Err(error) = call.app.naming.subscribe(subscription).await {
-        tracing::warn!(%service, %error, "a subscriber was not remembered");
     }
 }
 
