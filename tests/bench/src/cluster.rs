@@ -1,11 +1,11 @@
 //! `cluster`: several nodes on loopback. How soon a registration is seen, what writes cost, what nodes say to each
 //! other when nothing happens, and how long two halves take to be one again.
 
-use crate::Context;
 use crate::load::{self, Client, fetch, request};
-use crate::node::{self, Site};
+use crate::node::{self, LASTING, Site};
 use crate::report::Goal;
-use crate::stats::Round;
+use crate::stats::{Round, float};
+use crate::{Context, listeners};
 use anyhow::Context as _;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -24,9 +24,6 @@ const PER_SERVICE: usize = 100;
 const LOOK_EVERY: Duration = Duration::from_millis(1);
 /// What is awaited comes by then, or the benchmark fails.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Keeps an instance without beats for a day.
-const LASTING: &str =
-    r#"{"preserved.heart.beat.timeout":"86400000","preserved.ip.delete.timeout":"86400000"}"#;
 
 /// Runs it.
 ///
@@ -43,6 +40,11 @@ pub(crate) fn run(context: &mut Context) -> anyhow::Result<()> {
         let cluster = Cluster::direct(*count);
         settled(&runtime, &cluster)?;
         visible(context, &runtime, &cluster)?;
+        if *count == 3 {
+            let members: Vec<_> = cluster.all().map(Node::grpc).collect();
+            let listening = if context.quick { 300 } else { 10_000 };
+            listeners::told(context, NAME, &members, (listening, 150.0))?;
+        }
         writes(context, &runtime, &cluster)?;
         idle(context, &runtime, &cluster)?;
         drop(cluster);
@@ -110,7 +112,7 @@ fn writes(context: &mut Context, runtime: &Runtime, cluster: &Cluster) -> anyhow
 }
 
 /// Different ones for each node, each twice with another weight: every write changes a row.
-fn persistent(of: usize) -> Arc<[Bytes]> {
+pub(crate) fn persistent(of: usize) -> Arc<[Bytes]> {
     let write = |index: usize, weight: usize| {
         let query = format!(
             "serviceName=durable-{of}-{}&ip={}&port=3306&weight={weight}.0&ephemeral=false",
@@ -227,7 +229,10 @@ async fn quiet(cluster: &Cluster) -> anyhow::Result<()> {
     .await
 }
 
-async fn eventually(what: &str, mut look: impl AsyncFnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+pub(crate) async fn eventually(
+    what: &str,
+    mut look: impl AsyncFnMut() -> anyhow::Result<bool>,
+) -> anyhow::Result<()> {
     let looking = async {
         while !look().await? {
             sleep(LOOK_EVERY).await;
@@ -235,9 +240,4 @@ async fn eventually(what: &str, mut look: impl AsyncFnMut() -> anyhow::Result<bo
         Ok(())
     };
     tokio::time::timeout(PATIENCE, looking).await.with_context(|| format!("not in time: {what}"))?
-}
-
-#[allow(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
-fn float(count: usize) -> f64 {
-    count as f64
 }

@@ -2,29 +2,21 @@
 
 use crate::load::{self, Client, request};
 use crate::node::Site;
-use crate::process::{CpuTime, Server, mib, resident_when_idle};
+use crate::process::{Server, mib, resident_when_idle};
 use crate::report::Goal;
-use crate::stats::{Paired, Round};
-use crate::{Context, grpc};
+use crate::{Context, durable, grpc, listeners};
 use bytes::Bytes;
-use redb::{Database, TableDefinition};
 use std::ffi::OsStr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// As `--only` names it.
 pub(crate) const NAME: &str = "configs";
 /// Writers at a time.
 const WRITERS: usize = 64;
-/// Clients that are told of a change.
-const LISTENERS: usize = 200;
-/// Where the baseline writes.
-const TABLE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("texts");
 
 /// A publication as old clients send it.
-fn publish(name: &str, text: &str) -> Bytes {
+pub(crate) fn publish(name: &str, text: &str) -> Bytes {
     request("POST", &format!("/nacos/v1/cs/configs?dataId={name}&group=G&content={text}"))
 }
 
@@ -41,16 +33,7 @@ pub(crate) fn run(context: &mut Context) -> anyhow::Result<()> {
     get(context, &node, "/nacos/v3/client/cs/config?dataId=none&groupName=G", "missing one over HTTP (v3)")?;
     grpc::config(context, &node, "read")?;
     published(context, &node)?;
-    let (mut first, mut next) = (Vec::new(), Vec::new());
-    for round in 0..context.shape.rounds {
-        let told = grpc::told(&node, &format!("told-{round}"), LISTENERS)?;
-        let [one, other] = told.map(|time| time.as_secs_f64() * 1_000.0);
-        first.push(one);
-        next.push(other);
-    }
-    let name = format!("last of {LISTENERS} listeners told");
-    let details = [("first-ms", crate::stats::median(&first))];
-    context.report.add(NAME, name, (crate::stats::median(&next), "ms"), Goal::AtMost(4.0), &details)
+    listeners::told(context, NAME, &[node.grpc()?], (200, 4.0))
 }
 
 fn get(context: &mut Context, node: &Server, path: &str, what: &str) -> anyhow::Result<()> {
@@ -70,46 +53,16 @@ fn get(context: &mut Context, node: &Server, path: &str, what: &str) -> anyhow::
     context.report.add_rate(NAME, name, &paired, Goal::AtLeast(0.8))
 }
 
-/// Commits of one row after the other, each with its fsync.
-fn commits(folder: &Path, time: Duration) -> anyhow::Result<Round> {
-    let database = Database::create(folder.join("baseline.redb"))?;
-    let (before, began, mut count) = (CpuTime::of("self")?, Instant::now(), 0);
-    while began.elapsed() < time {
-        let transaction = database.begin_write()?;
-        transaction.open_table(TABLE)?.insert(count, [0_u8; 256].as_slice())?;
-        transaction.commit()?;
-        count += 1;
-    }
-    Ok(Round::new(count, began.elapsed().as_secs_f64(), CpuTime::of("self")?.since(&before)))
-}
-
 fn published(context: &mut Context, node: &Server) -> anyhow::Result<()> {
-    let (runtime, folder) = (load::runtime()?, tempfile::tempdir()?);
+    let runtime = load::runtime()?;
     // Each text twice, with another end: every publication is a change.
     let of = |end| (0..WRITERS * 64).map(move |at| publish(&format!("w{at}"), &("x".repeat(255) + end)));
     let texts: Arc<[Bytes]> = of("1").chain(of("2")).collect();
     let mut client = runtime.block_on(Client::connect(node.id(), node.address, texts, WRITERS))?;
-    let over_http = load::paired_by(
-        context.shape,
-        |time| commits(folder.path(), time),
-        |time| runtime.block_on(client.round(time)),
-    )?;
-    let over_grpc = load::paired_by(
-        context.shape,
-        |time| commits(folder.path(), time),
-        |time| grpc::publish(node, WRITERS, time),
-    )?;
-    for (what, paired) in [("HTTP", over_http), ("gRPC", over_grpc)] {
-        add(context, &format!("published over {what}, {WRITERS} writers"), &paired)?;
-    }
-    Ok(())
-}
-
-fn add(context: &mut Context, name: &str, paired: &Paired) -> anyhow::Result<()> {
-    let (commits, rate) = paired.medians(|round| round.rate);
-    let (_, cpu) = paired.medians(|round| round.cpu_us);
-    let details = [("redb-commits-per-s", commits), ("ratio", paired.rate_ratio()), ("muster-cpu-us", cpu)];
-    context.report.add(NAME, name, (rate, "/s"), Goal::AtLeast(10_000.0), &details)
+    let name = |how| format!("published over {how}, {WRITERS} writers");
+    durable::rate(context, (NAME, &name("HTTP")), node, |time| runtime.block_on(client.round(time)))?;
+    let publish = grpc::publishers(node, WRITERS)?;
+    durable::rate(context, (NAME, &name("gRPC")), node, publish)
 }
 
 /// Memory and start with many of them.

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 const READ: usize = 64 * 1024;
 /// How long one reply may take before the benchmark gives up.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// A short round.
+const SLICE: Duration = Duration::from_millis(100);
 
 /// How one side of a comparison is loaded.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +29,15 @@ pub(crate) struct Shape {
     pub(crate) round: Duration,
     /// pairs of rounds; one more pair before them warms both sides up and is not counted
     pub(crate) rounds: usize,
+}
+
+impl Shape {
+    /// The same time in short rounds: a virtual machine may lose a third of its speed from one second to the next, and the two
+    /// rounds of a pair have to see the same one. Not for durable writes, which leave work behind for the pause.
+    pub(crate) fn sliced(self) -> Self {
+        let slices = (self.round.as_millis() / SLICE.as_millis()).max(1) as usize;
+        Self { round: SLICE, rounds: self.rounds * slices, ..self }
+    }
 }
 
 /// Connections to one server, and what is sent over them.
@@ -77,28 +88,24 @@ impl Client {
     /// # Errors
     /// A reply that is not 200, or none.
     pub(crate) async fn round(&mut self, time: Duration) -> anyhow::Result<Round> {
-        let before = CpuTime::of(self.process)?;
-        let began = Instant::now();
-        let count = self.until(usize::MAX, began + time).await?;
-        let seconds = began.elapsed().as_secs_f64();
-        Ok(Round::new(count, seconds, CpuTime::of(self.process)?.since(&before)))
+        self.until(usize::MAX, time).await
     }
 
     /// Sends every request once.
     ///
     /// # Errors
     /// As [`Client::round`].
-    pub(crate) async fn each_once(&mut self) -> anyhow::Result<u64> {
-        let far = Instant::now() + Duration::from_secs(600);
-        self.until(self.requests.len(), far).await
+    pub(crate) async fn each_once(&mut self) -> anyhow::Result<Round> {
+        self.until(self.requests.len(), Duration::from_secs(600)).await
     }
 
-    async fn until(&mut self, before: usize, ends: Instant) -> anyhow::Result<u64> {
+    async fn until(&mut self, before: usize, time: Duration) -> anyhow::Result<Round> {
+        let (cpu, began) = (CpuTime::of(self.process)?, Instant::now());
         let mut running = JoinSet::new();
         for mut connection in self.connections.drain(..) {
             let requests = self.requests.clone();
             running.spawn(async move {
-                let count = connection.run(&requests, before, ends).await;
+                let count = connection.run(&requests, before, began + time).await;
                 count.map(|count| (connection, count))
             });
         }
@@ -109,7 +116,7 @@ impl Client {
             self.connections.push(connection);
         }
         anyhow::ensure!(sum > 0, "not one request was answered in time");
-        Ok(sum)
+        Ok(Round::new(sum, began.elapsed().as_secs_f64(), CpuTime::of(self.process)?.since(&cpu)))
     }
 }
 
@@ -147,7 +154,7 @@ pub(crate) async fn fetch(address: SocketAddr, request: &[u8]) -> anyhow::Result
 }
 
 /// Reads one reply to its end. The body is thrown away unless somebody wants it.
-async fn read_reply(
+pub(crate) async fn read_reply(
     stream: &mut TcpStream,
     buffer: &mut [u8],
     body: Option<&mut Vec<u8>>,
@@ -204,7 +211,7 @@ pub(crate) fn paired(
     muster: &mut Client,
 ) -> anyhow::Result<Paired> {
     let baseline = |time| runtime.block_on(baseline.round(time));
-    paired_by(shape, baseline, |time| runtime.block_on(muster.round(time)))
+    paired_by(shape.sliced(), baseline, |time| runtime.block_on(muster.round(time)))
 }
 
 /// Rounds of two sides in turn, the baseline first.

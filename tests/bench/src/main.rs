@@ -11,14 +11,18 @@ mod checked;
 mod cluster;
 mod configs;
 mod cores;
+mod durable;
+mod growth;
 mod grpc;
 mod list;
+mod listeners;
 mod load;
 mod memory;
 mod node;
 mod plugins;
 mod process;
 mod report;
+mod rival;
 mod start;
 mod stats;
 mod swap;
@@ -55,6 +59,9 @@ struct Arguments {
     /// The node's binary; built when not given
     #[arg(long, value_name = "PATH")]
     muster: Option<PathBuf>,
+    /// Also compares with this binary of r-nacos (cargo install rnacos)
+    #[arg(long, value_name = "PATH")]
+    r_nacos: Option<PathBuf>,
     /// Where the JSON goes
     #[arg(long, value_name = "PATH")]
     json: Option<PathBuf>,
@@ -86,6 +93,8 @@ enum Role {
         count: usize,
         /// what they do
         manner: grpc::Manner,
+        /// with how many services
+        services: usize,
     },
     /// Clients that come back again and again
     #[command(hide = true)]
@@ -139,7 +148,7 @@ struct Context {
     report: Report,
 }
 
-const NAMES: [&str; 17] = [
+const NAMES: [&str; 18] = [
     access::NAME,
     list::NAME,
     write::NAME,
@@ -157,6 +166,7 @@ const NAMES: [&str; 17] = [
     cluster::NAME,
     plugins::LANGUAGES,
     swap::NAME,
+    growth::NAME,
 ];
 
 fn main() -> anyhow::Result<()> {
@@ -165,7 +175,9 @@ fn main() -> anyhow::Result<()> {
     match arguments.role {
         Some(Role::ServeBaseline { file }) => baseline::serve(file),
         Some(Role::ServeTonic { file }) => grpc::serve(file),
-        Some(Role::Crowd { address, count, manner }) => grpc::crowd(address, count, manner),
+        Some(Role::Crowd { address, count, manner, services }) => {
+            grpc::crowd(address, count, manner, services)
+        }
         Some(Role::Storm { count, each }) => grpc::clients(count, each),
         Some(Role::HoldInstances { count }) => memory::hold(count),
         Some(Role::HoldProbes { count }) => plugins::hold(count),
@@ -181,7 +193,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn measure(arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { quick, only, rounds, connections, muster, json, .. } = arguments;
+    let Arguments { quick, only, rounds, connections, muster, r_nacos, json, .. } = arguments;
     let rounds = rounds.unwrap_or(if quick { 2 } else { 5 }).max(1);
     let round = Duration::from_millis(if quick { 200 } else { 2_000 });
     let json = match json {
@@ -205,6 +217,7 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
             configs::NAME => {
                 cores::apart(|| configs::run(&mut context))?;
                 configs::many(&mut context)?;
+                listeners::memory(&mut context)?;
             }
             plugins::NAME => plugins::run(&mut context)?,
             plugins::PROBES => plugins::probes(&mut context)?,
@@ -218,8 +231,12 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
             cluster::NAME => cluster::run(&mut context)?,
             plugins::LANGUAGES => plugins::languages(&mut context)?,
             swap::NAME => swap::run(&mut context)?,
+            growth::NAME => growth::run(&mut context)?,
             _ => memory::run(&mut context)?,
         }
+    }
+    if let Some(program) = r_nacos {
+        cores::apart(|| rival::run(&mut context, &program))?;
     }
     context.report.finish(&json)
 }

@@ -4,8 +4,9 @@ use crate::Context;
 use crate::baseline::until_input_ends;
 use crate::load::{self, Client};
 use crate::node::{self, Site};
-use crate::process::{Server, mib, resident, resident_when_idle};
+use crate::process::{Server, bytes_each, resident, resident_when_idle};
 use crate::report::{Goal, say};
+use crate::stats::Round;
 use anyhow::Context as _;
 use bytes::Bytes;
 use muster_core::naming::Naming;
@@ -26,28 +27,36 @@ const METADATA: &str = r#"{"version":"1.4.2","zone":"az-1"}"#;
 /// A server does not start, or answers what it should not.
 pub(crate) fn run(context: &mut Context) -> anyhow::Result<()> {
     let count = if context.quick { 10_000 } else { 100_000 };
-    let node = in_a_node(context, count)?;
-    let core = in_the_rules(count)?;
-    let each = |bytes: u64| mib(bytes) * 1024.0 * 1024.0 / mib(count as u64) / 1024.0 / 1024.0;
-    let services = count / PER_SERVICE;
-    let name = format!("resident for {count} instances, {services} services");
-    let details =
-        [("bytes-each", each(node)), ("rules-alone-mib", mib(core)), ("rules-bytes-each", each(core))];
-    context.report.add(NAME, name, (mib(node), "MiB"), Goal::Reported, &details)
+    let (alike, _) = in_a_node(context, count, |_| METADATA.into())?;
+    let own = |index| format!(r#"{{"version":"1.4.2","pod":"orders-7d9f8c6b5-{index:05x}"}}"#);
+    let details = [
+        ("with-metadata-of-its-own", in_a_node(context, count, own)?.0),
+        ("in-the-rules-alone", bytes_each(in_the_rules(count)?, count)),
+    ];
+    let name = format!("memory of an ephemeral instance of {count}");
+    context.report.add(NAME, name, (alike, "bytes"), Goal::AtMost(500.0), &details)
 }
 
-fn in_a_node(context: &Context, count: usize) -> anyhow::Result<u64> {
+/// The bytes that each of `count` instances adds to a new node, and what registering them took.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) fn in_a_node(
+    context: &Context,
+    count: usize,
+    metadata: fn(usize) -> String,
+) -> anyhow::Result<(f64, Round)> {
     let runtime = load::runtime()?;
     let site = Site::new(&context.binary)?;
     let node = site.start()?;
     let warm = resident_when_idle(&node)?;
     let requests: Arc<[Bytes]> =
-        (0..count).map(|i| node::register(&node::service(i / PER_SERVICE), i, 1, METADATA)).collect();
+        (0..count).map(|i| node::register(&node::service(i / PER_SERVICE), i, 1, &metadata(i))).collect();
     let connections = context.shape.connections;
-    runtime.block_on(async {
+    let round = runtime.block_on(async {
         Client::connect(node.id(), node.address, requests, connections).await?.each_once().await
     })?;
-    Ok(resident(node.id())?.saturating_sub(warm))
+    Ok((bytes_each(resident(node.id())?.saturating_sub(warm), count), round))
 }
 
 /// The rules alone, in a process that does nothing else.

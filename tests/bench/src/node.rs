@@ -1,7 +1,7 @@
 //! The node under test: the `muster` binary with settings and data of its own.
 
 use crate::cores;
-use crate::load::request;
+use crate::load::{fetch, request};
 use crate::process::Server;
 use anyhow::Context;
 use bytes::Bytes;
@@ -73,6 +73,20 @@ fn build() -> anyhow::Result<PathBuf> {
 /// Path of the naming API.
 const API: &str = "/nacos/v1/ns/instance";
 
+/// Metadata that keeps an instance without beats for a day.
+pub(crate) const LASTING: &str =
+    r#"{"preserved.heart.beat.timeout":"86400000","preserved.ip.delete.timeout":"86400000"}"#;
+
+/// A metric of a node that has no labels.
+///
+/// # Errors
+/// The node does not answer, or does not have it.
+pub(crate) async fn metric(node: &Server, name: &str) -> anyhow::Result<f64> {
+    let all = String::from_utf8(fetch(node.address, &request("GET", "/metrics")).await?)?;
+    let value = all.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    Ok(value.with_context(|| format!("no metric {name}"))?.parse()?)
+}
+
 /// The `index`th address. Loopback, because a node dials persistent instances to see whether they are well.
 pub(crate) fn address(index: usize) -> String {
     let [_, _, c, d] = u32::try_from(index).unwrap_or(u32::MAX).to_be_bytes();
@@ -95,6 +109,11 @@ pub(crate) fn register(service: &str, index: usize, weight: usize, metadata: &st
     request("POST", &format!("{API}?{query}"))
 }
 
+/// What an operator sends to take an instance out of the lists.
+pub(crate) fn disable(service: &str, index: usize) -> Bytes {
+    request("PUT", &format!("{API}?serviceName={service}&ip={}&port=8080&enabled=false", address(index)))
+}
+
 /// A light beat as Java clients send it.
 pub(crate) fn beat(service: &str, index: usize) -> Bytes {
     let ip = address(index);
@@ -104,13 +123,13 @@ pub(crate) fn beat(service: &str, index: usize) -> Bytes {
 
 /// A query as Java clients send it who want all instances.
 pub(crate) fn list(service: &str) -> Bytes {
-    list_of(service, "", false)
+    list_of(service, "", false, 0)
 }
 
 /// A query as Java clients send it.
-pub(crate) fn list_of(service: &str, clusters: &str, healthy_only: bool) -> Bytes {
+pub(crate) fn list_of(service: &str, clusters: &str, healthy_only: bool, udp_port: u16) -> Bytes {
     let query = format!(
-        "namespaceId=public&serviceName={service}&clusters={clusters}&udpPort=0&clientIP=127.0.0.1&healthyOnly={healthy_only}"
+        "namespaceId=public&serviceName={service}&clusters={clusters}&udpPort={udp_port}&clientIP=127.0.0.1&healthyOnly={healthy_only}"
     );
     request("GET", &format!("{API}/list?{query}"))
 }

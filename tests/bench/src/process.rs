@@ -15,6 +15,10 @@ use tokio::time::Instant;
 
 /// Time after its ready line in which a node has given back what only its start took: it does so after two seconds.
 const START_IS_OVER: Duration = Duration::from_secs(3);
+/// Memory that is the same at three looks in a row has settled.
+const LOOK: Duration = Duration::from_millis(500);
+/// How long that may take.
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A running process that says when it is ready; killed when dropped.
 ///
@@ -182,6 +186,28 @@ pub(crate) fn resident_when_idle(server: &Server) -> anyhow::Result<u64> {
     #[allow(clippy::disallowed_methods, reason = "the figure is the memory after this time")]
     std::thread::sleep(START_IS_OVER);
     resident(server.id())
+}
+
+/// [`resident`], once it has stopped changing.
+///
+/// # Errors
+/// There is no such process.
+pub(crate) fn settled(server: &Server) -> anyhow::Result<u64> {
+    let ends = Instant::now() + PATIENCE;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    let (mut last, mut same) = (resident(server.id())?, 0);
+    while same < 2 && Instant::now() < ends {
+        runtime.block_on(async { tokio::time::sleep(LOOK).await });
+        let now = resident(server.id())?;
+        same = if now == last { same + 1 } else { 0 };
+        last = now;
+    }
+    Ok(last)
+}
+
+/// The share of each of `count` in `bytes`.
+pub(crate) fn bytes_each(bytes: u64, count: usize) -> f64 {
+    mib(bytes) / mib(count as u64)
 }
 
 /// Lets this process, and those that it starts, open as many files as it may; how many that are.

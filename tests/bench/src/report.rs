@@ -130,15 +130,15 @@ impl Report {
     ) -> anyhow::Result<()> {
         let (baseline, muster) = paired.medians(|round| round.rate);
         let (baseline_cpu, muster_cpu) = paired.medians(|round| round.cpu_us);
-        let (lowest, highest) = paired.rate_spread();
+        let (lower, upper) = paired.rate_spread();
         let details = [
             ("baseline-per-s", baseline),
             ("muster-per-s", muster),
             ("baseline-cpu-us", baseline_cpu),
             ("muster-cpu-us", muster_cpu),
             ("cpu-ratio", paired.cpu_ratio()),
-            ("lowest-ratio", lowest),
-            ("highest-ratio", highest),
+            ("quartile-1", lower),
+            ("quartile-3", upper),
         ];
         self.add(benchmark, name, (paired.rate_ratio(), "x"), goal, &details)
     }

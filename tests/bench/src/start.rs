@@ -5,7 +5,7 @@ use crate::load::{self, Client, request};
 use crate::node::{self, Site};
 use crate::process::{Server, mib, resident_when_idle};
 use crate::report::Goal;
-use crate::stats::median;
+use crate::stats::{Round, median};
 use anyhow::Context as _;
 use bytes::Bytes;
 use std::ffi::OsStr;
@@ -47,9 +47,11 @@ pub(crate) fn run(context: &mut Context) -> anyhow::Result<()> {
     many(context, few)
 }
 
-/// What persistent instances add: they are read and taken in before the node is ready.
-fn persistent(context: &mut Context) -> anyhow::Result<()> {
-    let count: usize = if context.quick { 5_000 } else { 100_000 };
+/// The data of a node that was stopped with `count` persistent instances, and what registering them took.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) fn stored(context: &Context, count: usize) -> anyhow::Result<(Site, Round)> {
     let (runtime, site) = (load::runtime()?, Site::new(&context.binary)?);
     let node = site.start()?;
     // Nobody listens where they are said to be.
@@ -60,11 +62,18 @@ fn persistent(context: &mut Context) -> anyhow::Result<()> {
         request("POST", &format!("{API}/instance?ephemeral=false&{of}"))
     };
     let registrations: Arc<[Bytes]> = (0..count).map(register).collect();
-    runtime.block_on(async {
+    let round = runtime.block_on(async {
         load::fetch(node.address, &request("PUT", &unchecked)).await?;
         Client::connect(node.id(), node.address, registrations, WRITERS).await?.each_once().await
     })?;
     node.stop()?;
+    Ok((site, round))
+}
+
+/// What persistent instances add: they are read and taken in before the node is ready.
+fn persistent(context: &mut Context) -> anyhow::Result<()> {
+    let count: usize = if context.quick { 5_000 } else { 100_000 };
+    let (site, _) = stored(context, count)?;
     let (mut ready, mut memory) = (Vec::new(), Vec::new());
     for _ in 0..context.shape.rounds {
         let node = site.start()?;

@@ -12,6 +12,12 @@ pub(crate) fn median(values: &[f64]) -> f64 {
     }
 }
 
+/// A count, to calculate with.
+#[allow(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
+pub(crate) fn float(count: usize) -> f64 {
+    count as f64
+}
+
 /// What one side did in one round.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Round {
@@ -60,10 +66,12 @@ impl Paired {
         self.ratio(|round| round.cpu_us)
     }
 
-    /// The smallest and the largest of the pairs' ratios of rate.
+    /// The lower and the upper quartile of the pairs' ratios of rate.
     pub(crate) fn rate_spread(&self) -> (f64, f64) {
-        let ratios = self.ratios(|round| round.rate);
-        (ratios.iter().copied().fold(f64::MAX, f64::min), ratios.iter().copied().fold(f64::MIN, f64::max))
+        let mut ratios = self.ratios(|round| round.rate);
+        ratios.sort_by(f64::total_cmp);
+        let quartile = |which: usize| ratios.get(ratios.len() * which / 4).copied().unwrap_or(f64::NAN);
+        (quartile(1), quartile(3))
     }
 
     /// The medians of both sides: the baseline's, Muster's.

@@ -26,17 +26,20 @@ use tokio::time::Instant;
 pub(super) const CONNECTING: usize = 256;
 /// How long all deliveries of one change may take.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// The service they subscribe to.
-pub(super) const SERVICE: &str = "fanned-out";
-/// How many instances it has.
+/// Instances of a service that they subscribe to.
 pub(super) const HOSTS: usize = 10;
+
+/// The name of one.
+pub(super) fn service(index: usize) -> String {
+    format!("fanned-out-{index}")
+}
 
 /// What the clients do besides holding their streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Manner {
     /// nothing
     Idle,
-    /// subscribe to the service, and change it when told to
+    /// subscribe to some services, and change all of them when told to
     Subscribe,
     /// nothing, and have the bare server send to all when told to
     Listen,
@@ -46,10 +49,21 @@ pub(crate) enum Manner {
 ///
 /// # Errors
 /// Not all of them could connect.
-pub(super) fn start(address: SocketAddr, count: usize, manner: Manner) -> anyhow::Result<Server> {
+pub(super) fn start(
+    address: SocketAddr,
+    count: usize,
+    manner: Manner,
+    services: usize,
+) -> anyhow::Result<Server> {
     let manner = manner.to_possible_value().context("a manner has a name")?;
-    let arguments = ["crowd".into(), address.to_string(), count.to_string(), manner.get_name().to_owned()]
-        .map(OsString::from);
+    let arguments = [
+        "crowd".into(),
+        address.to_string(),
+        count.to_string(),
+        manner.get_name().to_owned(),
+        services.to_string(),
+    ]
+    .map(OsString::from);
     Server::ourselves(&arguments.iter().map(OsString::as_os_str).collect::<Vec<_>>())
 }
 
@@ -70,25 +84,26 @@ pub(super) fn told() -> mpsc::Receiver<String> {
 ///
 /// # Errors
 /// A connection is refused or lost, a delivery does not come.
-pub(crate) fn run(address: SocketAddr, count: usize, manner: Manner) -> anyhow::Result<()> {
+pub(crate) fn run(address: SocketAddr, count: usize, manner: Manner, services: usize) -> anyhow::Result<()> {
     load::runtime()?.block_on(async {
-        let subscribe = payload::subscribe(SERVICE);
-        let mut publisher = Publisher::connect(address, manner).await?;
-        let clients: Vec<Subscriber> = stream::iter(0..count)
+        let subscribe: Vec<_> = (0..services).map(|index| payload::subscribe(&service(index))).collect();
+        let mut publisher = Publisher::connect(address, manner, services).await?;
+        let mut clients = stream::iter(0..count)
             .map(|_| async {
                 let mut client = Subscriber::connect(address).await?;
                 if manner == Manner::Subscribe {
-                    client.call(&subscribe).await?;
+                    for request in &subscribe {
+                        client.call(request).await?;
+                    }
                 }
                 anyhow::Ok(client)
             })
-            .buffer_unordered(CONNECTING)
-            .try_collect()
-            .await?;
-        let delivered = Arc::new(Delivered::of(count));
+            .buffer_unordered(CONNECTING);
+        let delivered = Arc::new(Delivered::of(count * services));
         let mut running = JoinSet::new();
         delivered.begin();
-        for client in clients {
+        // Each reads from now on: a push that it left waiting until all are there would be sent again.
+        while let Some(client) = clients.try_next().await? {
             running.spawn(listen(client, delivered.clone()));
         }
         if manner == Manner::Subscribe {
@@ -130,12 +145,13 @@ async fn listen(mut client: Subscriber, delivered: Arc<Delivered>) -> anyhow::Re
 struct Publisher {
     client: Subscriber,
     manner: Manner,
+    services: usize,
     weight: usize,
 }
 
 impl Publisher {
-    async fn connect(address: SocketAddr, manner: Manner) -> anyhow::Result<Self> {
-        let mut publisher = Self { client: Subscriber::connect(address).await?, manner, weight: 0 };
+    async fn connect(address: SocketAddr, manner: Manner, services: usize) -> anyhow::Result<Self> {
+        let mut publisher = Self { client: Subscriber::connect(address).await?, manner, services, weight: 0 };
         if manner == Manner::Subscribe {
             publisher.change().await?;
         }
@@ -145,11 +161,14 @@ impl Publisher {
     async fn change(&mut self) -> anyhow::Result<()> {
         // Weights of one length: every push has as many bytes.
         self.weight = self.weight % 9 + 1;
-        let request: Bytes = match self.manner {
-            Manner::Subscribe => payload::register_all(SERVICE, HOSTS, self.weight),
-            Manner::Idle | Manner::Listen => Payload::new(BROADCAST, &b"{}"[..]).framed(),
-        };
-        self.client.call(&request).await
+        for index in 0..self.services {
+            let request: Bytes = match self.manner {
+                Manner::Subscribe => payload::register_all(&service(index), HOSTS, self.weight),
+                Manner::Idle | Manner::Listen => Payload::new(BROADCAST, &b"{}"[..]).framed(),
+            };
+            self.client.call(&request).await?;
+        }
+        Ok(())
     }
 }
 

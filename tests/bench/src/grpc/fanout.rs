@@ -1,7 +1,7 @@
 //! `fanout`: from one change of a service to the last of its subscribers, against a bare tonic server that sends the
 //! same bytes to as many streams.
 
-use super::crowd::{self, Manner, SERVICE};
+use super::crowd::{self, Manner};
 use super::payload;
 use super::subscriber::Subscriber;
 use crate::node::Site;
@@ -35,8 +35,8 @@ pub(crate) fn run(context: &mut Context) -> anyhow::Result<()> {
         let file = folder.path().join("push");
         std::fs::write(&file, &push)?;
         let bare = Server::ourselves(&[OsStr::new("serve-tonic"), file.as_os_str()])?;
-        let mut listeners = crowd::start(bare.grpc()?, size, Manner::Listen)?;
-        let mut subscribers = crowd::start(node.grpc()?, size, Manner::Subscribe)?;
+        let mut listeners = crowd::start(bare.grpc()?, size, Manner::Listen, 1)?;
+        let mut subscribers = crowd::start(node.grpc()?, size, Manner::Subscribe, 1)?;
         let (mut paired, mut firsts, mut lasts) = (Paired::default(), Vec::new(), Vec::new());
         for round in 0..=context.shape.rounds {
             let (baseline, (_, bare_last)) = deliver(&bare, &mut listeners, size)?;
@@ -65,12 +65,27 @@ pub(crate) fn run(context: &mut Context) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// CPU of a node for one push, in microseconds, when `services` change that all of `connections` subscribe to.
+///
+/// # Errors
+/// As [`run`].
+pub(crate) fn pushed(context: &Context, connections: usize, services: usize) -> anyhow::Result<f64> {
+    let site = Site::new(&context.binary)?;
+    let node = site.start()?;
+    let mut subscribers = crowd::start(node.grpc()?, connections, Manner::Subscribe, services)?;
+    let round = |_| {
+        muster_tests::wait::pause(ALONE);
+        Ok(deliver(&node, &mut subscribers, connections * services)?.0.cpu_us)
+    };
+    Ok(median(&(0..context.shape.rounds).map(round).collect::<anyhow::Result<Vec<_>>>()?))
+}
+
 /// The bytes of a push, without the five before them.
 fn push(node: &Server) -> anyhow::Result<Bytes> {
     load::runtime()?.block_on(async {
         let mut client = Subscriber::connect(node.grpc()?).await?;
-        client.call(&payload::register_all(SERVICE, crowd::HOSTS, 1)).await?;
-        client.call(&payload::subscribe(SERVICE)).await?;
+        client.call(&payload::register_all(&crowd::service(0), crowd::HOSTS, 1)).await?;
+        client.call(&payload::subscribe(&crowd::service(0))).await?;
         client.message().await?.context("no push")
     })
 }

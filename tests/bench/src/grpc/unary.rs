@@ -89,7 +89,7 @@ fn echo(
     let mut baseline = runtime.block_on(Client::connect(bare, same, connections))?;
     let mut muster = runtime.block_on(Client::connect(node, query, connections))?;
     let paired = load::paired_by(
-        context.shape,
+        context.shape.sliced(),
         |time| runtime.block_on(baseline.round(time)),
         |time| runtime.block_on(muster.round(time)),
     )?;
@@ -111,53 +111,18 @@ pub(crate) fn config(context: &mut Context, node: &Server, name: &str) -> anyhow
     compare(context, &runtime, [&bare, node], &[query].into(), (configs::NAME, name, Goal::AtLeast(0.8)))
 }
 
-/// Publishes over gRPC for `time`, with so many writers.
+/// So many writers, who publish over gRPC for a round each time that they are called.
 ///
 /// # Errors
-/// Something was not published.
-pub(crate) fn publish(node: &Server, writers: usize, time: Duration) -> anyhow::Result<Round> {
+/// They cannot connect.
+pub(crate) fn publishers(
+    node: &Server,
+    writers: usize,
+) -> anyhow::Result<impl FnMut(Duration) -> anyhow::Result<Round>> {
     let of = |text| (0..writers * 64).map(move |at| payload::config_publish(&at.to_string(), text));
-    let requests: Arc<[Bytes]> = of("1").chain(of("2")).collect();
-    load::runtime()?.block_on(async { Client::connect(node, requests, writers).await?.round(time).await })
-}
-
-/// How long it takes until the last of `count` listeners is told of a change: the first one, when nothing was ever sent to any of
-/// them, and the next.
-///
-/// # Errors
-/// Somebody is not told.
-pub(crate) fn told(node: &Server, name: &str, count: usize) -> anyhow::Result<[Duration; 2]> {
-    load::runtime()?.block_on(async {
-        let mut listeners = Vec::with_capacity(count);
-        for _ in 0..count {
-            let mut listener = Subscriber::connect(node.grpc()?).await?;
-            listener.call(&payload::config_listen(name)).await?;
-            listeners.push(listener);
-        }
-        let mut publisher = Subscriber::connect(node.grpc()?).await?;
-        let mut took = [Duration::ZERO; 2];
-        for (text, took) in ["1", "2"].iter().zip(&mut took) {
-            let mut waiting = JoinSet::new();
-            for mut listener in listeners.drain(..) {
-                waiting.spawn(async move {
-                    loop {
-                        let message = listener.message().await?.context("closed before it was told")?;
-                        if super::wire::kind(&message)? == "ConfigChangeNotifyRequest" {
-                            return anyhow::Ok((Instant::now(), listener));
-                        }
-                    }
-                });
-            }
-            let began = Instant::now();
-            publisher.call(&payload::config_publish(name, text)).await?;
-            while let Some(told) = waiting.join_next().await {
-                let (at, listener) = told??;
-                *took = (*took).max(at - began);
-                listeners.push(listener);
-            }
-        }
-        Ok(took)
-    })
+    let runtime = load::runtime()?;
+    let mut client = runtime.block_on(Client::connect(node, of("1").chain(of("2")).collect(), writers))?;
+    Ok(move |time| runtime.block_on(client.round(time)))
 }
 
 fn bare(folder: &Path, answer: &[u8]) -> anyhow::Result<Server> {
@@ -177,7 +142,7 @@ fn compare(
     let mut baseline = runtime.block_on(Client::connect(bare, requests.clone(), connections))?;
     let mut muster = runtime.block_on(Client::connect(node, requests.clone(), connections))?;
     let paired = load::paired_by(
-        context.shape,
+        context.shape.sliced(),
         |time| runtime.block_on(baseline.round(time)),
         |time| runtime.block_on(muster.round(time)),
     )?;
