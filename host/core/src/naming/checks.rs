@@ -58,6 +58,7 @@ impl Naming {
             }
             Some(id) if !is_wanted => {
                 let is_ours = self.checks_here(id);
+                self.end_rest(id);
                 self.probes.remove(id);
                 if let Some(publication) = self.registry.publication(client, service) {
                     publication.target = None;
@@ -106,6 +107,7 @@ impl Naming {
 
     pub(super) fn forget_target(&mut self, former: &Publication) {
         if let Some(id) = former.target {
+            self.end_rest(id);
             self.probes.remove(id);
         }
     }
@@ -114,13 +116,18 @@ impl Naming {
     pub(super) fn probe_due(&mut self, now: Millis, id: TargetId) {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.check(&service, &instance.cluster);
-        if !self.checks_run(&service) || check.checker.is_none() || !self.checks_here(id) {
+        let is_off = !self.checks_run(&service) || check.checker.is_none();
+        if is_off || !self.checks_here(id) {
             self.probes.forget_warning(id);
             if check.checker.is_none() && self.checks_here(id) {
                 self.show_warning(&service, &instance, None);
             }
-            self.probe_again(now, id, &check.profile);
-            return;
+            // A warning that is shown, or that a running check may bring, has yet to be taken back.
+            let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
+            if is_off && !is_running && !self.shows_warning(&service, &instance) {
+                return self.rest(id, service);
+            }
+            return self.probe_again(now, id, &check.profile);
         }
         match self.probes.due(id, &check.profile) {
             Due::Start => self.start(now, id, &instance, &service, &check),

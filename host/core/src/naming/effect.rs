@@ -34,7 +34,7 @@ pub struct Subscription {
 }
 
 /// A target of active checks; stays valid while its instance is registered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TargetId {
     pub(crate) index: u32,
     /// never 0, so that a target that may be missing takes no more

@@ -18,6 +18,7 @@ mod published;
 mod push;
 mod registry;
 mod remembered;
+mod resting;
 mod services;
 mod snapshot;
 #[cfg(test)]
@@ -37,7 +38,7 @@ pub use view::{Counters, Explanation, PublisherView};
 use crate::audit::Altered;
 use crate::health::{Profile, Rules};
 use crate::ids::{ByService, ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_ID_GENERATOR, Overlay};
+use crate::instance::{Instance, KEY_ID_GENERATOR, KEY_WARNING, Overlay};
 use crate::persist::{Change, Command, HealthFlip, MetadataEdit, Row, RowKey};
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::switches::Switches;
@@ -177,6 +178,8 @@ pub struct Naming {
     wheel: Wheel<Timer>,
     pushes: Pushes,
     probes: Probes,
+    /// targets without a timer
+    resting: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     checks: ByService<BTreeMap<String, Arc<Check>>>,
     dirty: BTreeSet<ServiceKey>,
     flips: Vec<(HealthFlip, Altered)>,
@@ -213,6 +216,7 @@ impl Naming {
             switches: Arc::default(),
             wheel: Wheel::default(),
             pushes: Pushes::default(),
+            resting: BTreeMap::new(),
             checks: ByService::default(),
             dirty: BTreeSet::new(),
             flips: Vec::new(),
@@ -475,9 +479,10 @@ impl Naming {
     }
 
     /// Sets switches on this node alone (`debug=true`).
-    pub fn override_switches(&mut self, switches: Switches) {
+    pub fn override_switches(&mut self, now: Millis, switches: Switches) {
         self.switches = Arc::new(switches);
         self.checks.clear();
+        self.wake_all(now, None);
         self.out.push(Effect::Switches(self.switches.clone()));
     }
 
@@ -489,13 +494,14 @@ impl Naming {
     /// Follows a durable write.
     pub fn committed(&mut self, now: Millis, change: Change) {
         match (change.key, change.row) {
-            (RowKey::Switches, Some(Row::Switches(switches))) => self.override_switches(*switches),
-            (RowKey::Switches, _) => self.override_switches(Switches::default()),
+            (RowKey::Switches, Some(Row::Switches(switches))) => self.override_switches(now, *switches),
+            (RowKey::Switches, _) => self.override_switches(now, Switches::default()),
             (RowKey::Service(service), Some(Row::Service(metadata))) => {
                 self.registry.service(now, &service, metadata.ephemeral);
                 self.registry.metadata.insert(service.clone(), Arc::new(metadata));
                 self.orphans.remove(&RowKey::Service(service.clone()));
                 self.checks.remove(&service);
+                self.wake_all(now, Some(&service));
                 self.aim_all(now, &service);
                 self.changed(now, &service);
             }
@@ -530,6 +536,7 @@ impl Naming {
             return;
         }
         let target = target.unwrap_or_else(|| self.add_target(now, &client, service, &instance));
+        self.wake(now, target); // it may be in another cluster now
         let mut publication = Publication::new(now, vec![instance]);
         publication.target = Some(target);
         self.registry.publish(now, &client, service, false, publication);
@@ -541,6 +548,9 @@ impl Naming {
         match row {
             Some(Row::Overlay(overlay)) => {
                 self.rearm_for(&overlay, service, &id);
+                if overlay.metadata.get(KEY_WARNING).is_some() {
+                    self.wake_all(now, Some(service));
+                }
                 self.registry.overlays.entry(service.clone()).or_default().insert(id, overlay);
             }
             _ => {
@@ -577,6 +587,7 @@ impl Naming {
         self.registry.metadata.remove(service);
         self.orphans.remove(&RowKey::Service(service.clone()));
         self.checks.remove(service);
+        self.wake_all(now, Some(service));
         match self.registry.services.get(service) {
             Some(known) if known.publications.is_empty() => self.drop_service(service),
             Some(_) => {

@@ -54,8 +54,8 @@ pub(super) struct Probe {
     pub service: ServiceKey,
     pub host: ArcStr,
     pub state: ProbeState,
-    due: Millis,
-    running: bool,
+    pub due: Millis,
+    pub running: bool,
     waiting: bool,
     /// other members were asked: until when their answers are waited for
     asking: Option<Millis>,

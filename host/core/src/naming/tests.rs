@@ -13,6 +13,7 @@ mod ephemeral_checks;
 mod flapping;
 mod off_limits;
 mod remembered;
+mod resting;
 mod warnings;
 
 /// A naming state with its rows and what came out of it.
@@ -261,11 +262,11 @@ fn n101_instances_stay_when_expiry_is_off() {
 fn n102_nothing_happens_while_checks_are_switched_off() {
     let mut node = node();
     let switches = Switches { health_check_enabled: false, ..Switches::default() };
-    node.step(|naming, _| naming.override_switches(switches));
+    node.step(|naming, now| naming.override_switches(now, switches));
     node.register(at(80));
     node.run_to(60_000);
     assert_eq!(node.shown(), [(80, true)]);
-    node.step(|naming, _| naming.override_switches(Switches::default()));
+    node.step(|naming, now| naming.override_switches(now, Switches::default()));
     node.run_to(66_000);
     assert_eq!(node.shown(), []);
 }
@@ -286,7 +287,7 @@ fn n093_n094_the_interval_is_the_instances_own_or_the_switch() {
     node.register(at(81));
     assert_eq!(node.beat(80, None).interval, Millis(700));
     let switches = Switches { client_beat_interval: 9_000, ..Switches::default() };
-    node.step(|naming, _| naming.override_switches(switches));
+    node.step(|naming, now| naming.override_switches(now, switches));
     assert_eq!(node.beat(81, None).interval, Millis(9_000));
 }
 
@@ -426,7 +427,9 @@ fn a_provider_that_comes_back_during_the_hold_is_pushed_at_once() {
 fn n202_nothing_is_pushed_while_pushes_are_off() {
     let mut node = node();
     node.register(at(80));
-    node.step(|naming, _| naming.override_switches(Switches { push_enabled: false, ..Switches::default() }));
+    node.step(|naming, now| {
+        naming.override_switches(now, Switches { push_enabled: false, ..Switches::default() })
+    });
     node.subscribe("");
     node.run_to(2_000);
     assert_eq!(node.pushes, []);
@@ -692,12 +695,12 @@ fn a_question_that_gets_lost_is_asked_again_and_a_node_without_others_decides_al
 fn n299_n298_switched_off_checks_and_none_checkers_start_nothing() {
     let mut node = node();
     node.register_persistent(persistent(80));
-    node.step(|naming, _| {
-        naming.override_switches(Switches { health_check_enabled: false, ..Switches::default() })
+    node.step(|naming, now| {
+        naming.override_switches(now, Switches { health_check_enabled: false, ..Switches::default() })
     });
     node.run_to(30_000);
     assert_eq!(node.probes.len(), 0);
-    node.step(|naming, _| naming.override_switches(Switches::default()));
+    node.step(|naming, now| naming.override_switches(now, Switches::default()));
     let checker = CheckerSettings { kind: "NONE".into(), settings: BTreeMap::new() };
     let settings = ClusterSettings { checker, ..ClusterSettings::default() };
     let cluster = "DEFAULT".to_owned();

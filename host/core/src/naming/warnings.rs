@@ -33,6 +33,13 @@ impl Warned {
 }
 
 impl Naming {
+    /// Whether consumers see a warning in its metadata.
+    pub(super) fn shows_warning(&self, service: &ServiceKey, instance: &Instance) -> bool {
+        let overlays = self.registry.overlays.get(service);
+        let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
+        overlay.is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some())
+    }
+
     /// Takes in what a check that this node makes has concluded.
     pub(super) fn warn(
         &mut self,
@@ -68,9 +75,7 @@ impl Naming {
             metadata.and_then(|all| all.metadata.get(KEY_WARNINGS)).is_some_and(|value| value == "true")
         };
         let code = code.filter(|_| is_asked_for());
-        let overlays = self.registry.overlays.get(service);
-        let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
-        let is_shown = overlay.is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some());
+        let is_shown = self.shows_warning(service, instance);
         let edit = match code {
             Some(code) if !is_shown => MetadataEdit::Put(Metadata::from([(KEY_WARNING.into(), code.into())])),
             None if is_shown => MetadataEdit::Remove(vec![KEY_WARNING.into()]),

@@ -421,7 +421,7 @@ impl NamingHandle {
             return Ok(());
         }
         if here_only {
-            return Ok(self.step(move |naming, _| naming.override_switches(switches)).await?);
+            return Ok(self.step(move |naming, now| naming.override_switches(now, switches)).await?);
         }
         self.propose(Command::SetSwitch { entry, value }).await.map(drop)
     }
