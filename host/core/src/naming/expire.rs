@@ -56,7 +56,7 @@ impl Naming {
         self.expect_beat_by(now, client, service, pulse);
     }
 
-    /// The same for who has just had the publication in hand: finding it again is what takes longer in a large service.
+    /// The same for who has just had the publication in hand, and need not look for it again.
     pub(super) fn expect_beat_by(
         &mut self,
         now: Millis,
