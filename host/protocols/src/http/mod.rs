@@ -16,6 +16,7 @@ pub mod reply;
 pub mod router;
 mod server;
 mod settings;
+mod staged;
 pub mod stream;
 
 pub use call::{Asked, Call, agent, client_address};

@@ -2,13 +2,13 @@
 
 use super::front::Front;
 use super::reply::Reply;
+use super::staged::Staged;
 use crate::tls::{CurrentTls, Opened};
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, Either, Ready, ready};
 use futures_util::stream::FuturesUnordered;
 use http::Request;
 use hyper::body::Incoming;
-use hyper::rt::{Read, Write};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -200,14 +201,14 @@ async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: C
     if !spoke {
         return;
     }
-    let Some(tls) = tls.get() else { return requests(shared, TokioIo::new(stream), peer, stop).await };
+    let Some(tls) = tls.get() else { return requests(shared, stream, peer, stop).await };
     let opened = tokio::select! {
         opened = tokio::time::timeout(HANDSHAKE, tls.open(stream)) => opened,
         () = stop.cancelled() => return,
     };
     match opened.unwrap_or_else(|late| Err(late.into())) {
-        Ok(Opened::Plain(stream)) => requests(shared, TokioIo::new(stream), peer, stop).await,
-        Ok(Opened::Encrypted(stream)) => Box::pin(requests(shared, TokioIo::new(stream), peer, stop)).await,
+        Ok(Opened::Plain(stream)) => requests(shared, stream, peer, stop).await,
+        Ok(Opened::Encrypted(stream)) => Box::pin(requests(shared, stream, peer, stop)).await,
         Err(error) => tracing::debug!(%peer, %error, "no TLS"),
     }
 }
@@ -215,23 +216,24 @@ async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: C
 /// Answers what comes over a transport, until it ends.
 async fn requests<I>(shared: Shared, io: I, peer: SocketAddr, stop: CancellationToken)
 where
-    I: Read + Write + Unpin + Send + 'static,
+    I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let activity = Arc::new(Activity::default());
     let limits = shared.0.settings.limits;
     let patience = Patience { head: limits.head, idle: limits.head.max(IDLE) };
     let (own, seen) = (shared.clone(), activity.clone());
     let service = service_fn(move |request| respond(&own, &seen, peer, request));
-    let mut serving = std::pin::pin!(shared.1.serve_connection(io, service));
+    let (socket, turn) = Staged::new(io);
+    let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(socket), service));
     // In a set of its own, so that it is looked at only when it has something to say, not with every request.
     let mut ends: FuturesUnordered<_> = std::iter::once(quiet(activity, stop, patience)).collect();
     let served = tokio::select! {
         biased;
-        served = serving.as_mut() => served,
+        served = turn.drive(serving.as_mut()) => served,
         Some(()) = ends.next() => {
             serving.as_mut().graceful_shutdown();
             // Long enough for a reply that is on its way; a head that never ends is cut off here.
-            tokio::time::timeout(limits.grace, serving).await.unwrap_or(Ok(()))
+            tokio::time::timeout(limits.grace, turn.drive(serving)).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = served {
