@@ -7,14 +7,17 @@ use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Bytes that are held back; then the writer waits for the socket.
 const MOST: usize = 64 << 10;
+/// Up to so many bytes wait until other connections have made theirs, for the reason that `http::staged` gives. More would add up
+/// where thousands are sent a list.
+const SHORT: usize = 1 << 10;
 
 /// Read and written through a reference, within [`Corked::drive`].
-pub(super) struct Corked<I>(Mutex<Inner<I>>);
+pub(super) struct Corked<I: AsyncWrite + Unpin>(Mutex<Inner<I>>);
 
 struct Inner<I> {
     socket: I,
@@ -36,7 +39,7 @@ impl<I: AsyncWrite + Unpin> Inner<I> {
     }
 }
 
-impl<I> Corked<I> {
+impl<I: AsyncWrite + Unpin> Corked<I> {
     pub(super) fn new(socket: I) -> Self {
         Self(Mutex::new(Inner { socket, held: Vec::new(), sent: 0 }))
     }
@@ -45,31 +48,49 @@ impl<I> Corked<I> {
     fn inner(&self) -> MutexGuard<'_, Inner<I>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl<I: AsyncWrite + Unpin> Corked<I> {
     /// Polls `work` to its end, and sends after each time what it wrote.
     ///
     /// # Errors
     /// Those of the socket.
-    pub(super) fn drive<T>(
-        &self,
-        mut work: impl FnMut(&mut Context<'_>) -> Poll<T>,
-    ) -> impl Future<Output = io::Result<T>> {
-        poll_fn(move |context| {
-            let done = work(context);
-            let mut inner = self.inner();
-            let is_full = inner.held.len() == MOST;
-            if inner.poll_send(context)?.is_ready() && is_full {
-                // It may wait for the room that was made just now.
-                context.waker().wake_by_ref();
+    pub(super) async fn drive<T>(&self, mut work: impl FnMut(&mut Context<'_>) -> Poll<T>) -> io::Result<T> {
+        loop {
+            match poll_fn(|context| self.poll_turn(&mut work, context)).await? {
+                Some(done) => return Ok(done),
+                None => tokio::task::yield_now().await,
             }
-            done.map(Ok)
-        })
+        }
+    }
+
+    /// Ready with none where something [`SHORT`] is left for the next turn.
+    fn poll_turn<T>(
+        &self,
+        work: impl FnOnce(&mut Context<'_>) -> Poll<T>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<Option<T>>> {
+        let has_room = self.inner().poll_send(context)?.is_ready();
+        let done = work(context);
+        let mut inner = self.inner();
+        if has_room && done.is_pending() && (1..=SHORT).contains(&inner.held.len()) {
+            return Poll::Ready(Ok(None));
+        }
+        let is_full = inner.held.len() == MOST;
+        if inner.poll_send(context)?.is_ready() && is_full {
+            // It may wait for the room that was made just now.
+            context.waker().wake_by_ref();
+        }
+        done.map(|done| Ok(Some(done)))
     }
 }
 
-impl<I: AsyncRead + Unpin> AsyncRead for &Corked<I> {
+impl<I: AsyncWrite + Unpin> Drop for Corked<I> {
+    /// A connection that is closed between two turns still sends its last answer, if the socket takes it.
+    fn drop(&mut self) {
+        let _ = self.inner().poll_send(&mut Context::from_waker(Waker::noop()));
+    }
+}
+
+impl<I: AsyncRead + AsyncWrite + Unpin> AsyncRead for &Corked<I> {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -154,5 +175,28 @@ mod tests {
         assert_eq!(socket.inner().held.capacity(), MOST);
         tokio::try_join!(writing, far.read_to_end(&mut read)).unwrap();
         assert!(read == all);
+    }
+
+    #[tokio::test]
+    async fn a_short_answer_waits_one_turn_and_is_not_lost_by_a_close() {
+        let (near, mut far) = tokio::io::duplex(10);
+        let socket = Corked::new(near);
+        let answers = socket.drive(|context| {
+            assert!(Pin::new(&mut &socket).poll_write(context, &[7]).is_ready());
+            Poll::<()>::Pending
+        });
+        assert!(answers.now_or_never().is_none());
+        assert!(far.read_u8().now_or_never().is_none());
+        drop(socket);
+        assert_eq!(far.read_u8().await.unwrap(), 7);
+    }
+
+    #[tokio::test]
+    async fn a_client_that_takes_nothing_is_waited_for_without_more_turns() {
+        let (near, _far) = tokio::io::duplex(1);
+        let socket = Corked::new(near);
+        let context = &mut Context::from_waker(Waker::noop());
+        assert!(Pin::new(&mut &socket).poll_write(context, b"long").is_ready());
+        assert!(socket.poll_turn(|_| Poll::<()>::Pending, context).is_pending());
     }
 }

@@ -10,9 +10,14 @@ use bytes::Bytes;
 use h2::SendStream;
 use muster_base::clock::Clock;
 use muster_base::status::Status as NodeState;
+use muster_base::tasks::Tasks;
 use muster_core::Millis;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use tokio::sync::oneshot;
+
+/// The first message of a client.
+const SETUP: &str = "ConnectionSetupRequest";
 
 /// What the server sends over one connection.
 pub(super) struct Down {
@@ -56,22 +61,19 @@ impl Down {
 }
 
 impl Server {
-    /// Reads what the client sends, until its stream or its transport ends.
+    /// Reads what the client sends, until its stream ends.
     pub(super) async fn read(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
+        tasks: &Tasks,
         mut up: Up<Metered>,
-        share: &Share,
+        share: Share,
     ) {
         loop {
-            let message = tokio::select! {
-                message = up.next() => message,
-                () = connection.close.cancelled() => return,
-            };
-            match message {
+            match up.next().await {
                 Ok(Some(payload)) => {
                     // Boxed: an idle connection keeps no room for it.
-                    Box::pin(self.take(connection, &payload)).await;
+                    Box::pin(self.carry_through(connection, tasks, payload)).await;
                     share.give_back();
                 }
                 Ok(None) => return,
@@ -83,9 +85,25 @@ impl Server {
         }
     }
 
+    /// A setup is taken in a task of its own, which goes on when the transport ends meanwhile.
+    async fn carry_through(self: &Arc<Self>, connection: &Arc<Connection>, tasks: &Tasks, payload: Payload) {
+        if payload.kind() != SETUP {
+            return self.take(connection, &payload).await;
+        }
+        let (server, connection, (done, ended)) =
+            (self.clone(), connection.clone(), oneshot::channel::<()>());
+        tasks.spawn("grpc-setup", |_| async move {
+            server.take(&connection, &payload).await;
+            drop(done);
+            Ok(())
+        });
+        // Nothing is sent: its end is the word.
+        let _ = ended.await;
+    }
+
     pub(super) async fn take(self: &Arc<Self>, connection: &Arc<Connection>, payload: &Payload) {
         let kind = payload.kind();
-        if kind == "ConnectionSetupRequest" {
+        if kind == SETUP {
             self.set_up(connection, payload).await;
         } else if kind.ends_with("Response") {
             match payload.decode::<Ack>() {

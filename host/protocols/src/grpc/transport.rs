@@ -45,7 +45,7 @@ pub(super) struct Transport<'a> {
     server: &'a Arc<Server>,
     connection: &'a Arc<Connection>,
     tasks: &'a Tasks,
-    /// those that wait for something; no more than [`STREAMS`], since each ends with its stream
+    /// those that wait for something, and the reader of the stream; no more than [`STREAMS`], since each ends with its stream
     calls: FuturesUnordered<BoxFuture<'a, ()>>,
     down: Option<Down>,
 }
@@ -123,14 +123,10 @@ impl<'a> Transport<'a> {
         framing::reply(&mut respond, Err(refusal));
     }
 
-    /// In a task of its own: a setup that has begun is carried through, also when the transport ends meanwhile.
     fn read(&self, up: Up<Metered>, share: Share) {
-        let (server, connection) = (self.server.clone(), self.connection.clone());
-        self.tasks.spawn("grpc-stream", |_| async move {
-            server.read(&connection, up, &share).await;
-            connection.close.cancel();
-            Ok(())
-        });
+        let Self { server, connection, tasks, .. } = *self;
+        let read = server.read(connection, tasks, up, share);
+        self.calls.push(read.map(|()| connection.close.cancel()).boxed());
     }
 }
 
