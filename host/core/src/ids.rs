@@ -185,7 +185,7 @@ pub fn cluster(name: &str) -> ArcStr {
 }
 
 /// Who publishes or subscribes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClientId {
     /// An address over HTTP or UDP: `ip:port#true`, or `ip:port#false` for persistent instances.
     Address {
@@ -196,6 +196,14 @@ pub enum ClientId {
     },
     /// A connection that lives as long as its transport: `<ms>_<ip>_<port>`.
     Connection(ArcStr),
+}
+
+impl Hash for ClientId {
+    /// The text alone: a hasher takes its time for each piece, and no more than three clients have the same text.
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let (Self::Address { address: text, .. } | Self::Connection(text)) = self;
+        state.write(text.as_bytes());
+    }
 }
 
 impl ClientId {

@@ -349,15 +349,16 @@ impl Naming {
     /// Remembers who wants to hear of a service. The first subscription, and one for other clusters, is
     /// answered with a push to that subscriber alone.
     pub fn subscribe(&mut self, now: Millis, subscription: Subscription) {
-        let service = self.registry.own(&subscription.service);
-        let subscription = Subscription { service: service.clone(), ..subscription };
         let id = subscription.client.clone();
         self.see(now, &id);
-        let (client, _) = self.registry.client(now, &id);
-        let known = client.subscription(&service).is_some_and(|old| **old == subscription);
-        if known {
+        let known =
+            self.registry.clients.get(&id).and_then(|client| client.subscription(&subscription.service));
+        if known.is_some_and(|old| **old == subscription) {
             return;
         }
+        let service = self.registry.own(&subscription.service);
+        let subscription = Subscription { service: service.clone(), ..subscription };
+        let (client, _) = self.registry.client(now, &id);
         let subscription = Arc::new(subscription);
         client.subscribe(&subscription);
         self.registry.subscribers.entry(service.clone()).or_default().insert(id.clone(), subscription);

@@ -19,10 +19,9 @@ pub(crate) fn hears_udp(agent: &str, switches: &Switches) -> bool {
         ("Nacos-CSharp-Client", &switches.push_csharp_version),
     ];
     let least = kinds.iter().find(|(prefix, _)| agent.starts_with(prefix)).map(|(_, least)| *least);
-    match (least, agent.split_once(":v")) {
-        (Some(least), Some((_, version))) => at_least(version, least),
-        _ => false,
-    }
+    // Every query of a subscriber asks this, and a search for text is prepared longer than an agent is.
+    let mark = agent.as_bytes().windows(2).position(|two| two == b":v");
+    least.zip(mark).is_some_and(|(least, mark)| at_least(&agent[mark + 2..], least))
 }
 
 /// Numeric comparison, number by number; a missing one is 0.
