@@ -79,6 +79,11 @@ impl Check {
         ended.notify_all();
     }
 
+    /// Whether it has ended, and found nothing.
+    pub(crate) fn is_sound(&self) -> bool {
+        matches!(*self.0.0.lock().unwrap_or_else(PoisonError::into_inner), Finding::Sound)
+    }
+
     /// What is wrong with the file, as far as is known.
     pub(crate) fn damage(&self) -> Option<Arc<str>> {
         match &*self.0.0.lock().unwrap_or_else(PoisonError::into_inner) {

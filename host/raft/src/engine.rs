@@ -74,7 +74,6 @@ impl Engine {
         let refused = |reason: String| OpenError::Raft { path: path.clone(), reason };
         let config = options.config().validate().map_err(|error| refused(error.to_string()))?;
         let log = LogStore::new(db.clone());
-        log.measure().await?;
         let (rows, applying) = StateMachine::new(db.clone(), publisher.clone(), conduct.clone());
         let panics = PANICS.load(Ordering::Acquire);
         let raft = Raft::new(node, Arc::new(config), network.clone(), log.clone(), rows).await;

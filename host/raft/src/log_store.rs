@@ -15,6 +15,7 @@ use redb::{Durability, ReadTransaction, ReadableTable, WriteTransaction};
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -34,6 +35,8 @@ pub(crate) struct LogStore {
     /// since when the disk is waited for
     writing: Arc<Mutex<Option<Instant>>>,
     sizes: Arc<Sizes>,
+    /// whether they include the entries that were there before this
+    is_measured: Arc<AtomicBool>,
     recent: Arc<Recent>,
 }
 
@@ -44,12 +47,17 @@ impl LogStore {
             committed: Arc::default(),
             writing: Arc::default(),
             sizes: Arc::default(),
+            is_measured: Arc::default(),
             recent: Arc::default(),
         }
     }
 
-    /// Finds out how large the log is that the file has.
+    /// Finds out, once, how large the log is that the file had. That reads all of it, so it is put off until the checksums were
+    /// checked: a start does not wait for it, and no snapshot is made before.
     pub(crate) async fn measure(&self) -> Result<(), DbError> {
+        if self.is_measured.load(Ordering::Relaxed) || !self.db.check().is_sound() {
+            return Ok(());
+        }
         let sizes = blocking(&self.db, |db| {
             db.read_file(|txn| {
                 let log = txn.open_table(LOG)?;
@@ -60,7 +68,8 @@ impl LogStore {
                 log.iter()?.map(size).collect::<Result<VecDeque<_>, TxnError>>()
             })
         });
-        self.sizes.reset(sizes.await?);
+        self.sizes.prepend(sizes.await?);
+        self.is_measured.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -206,8 +215,12 @@ impl Sizes {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn reset(&self, all: VecDeque<(u64, usize)>) {
-        *self.all() = all;
+    /// Takes those of `found` that are before all that were appended.
+    fn prepend(&self, mut found: VecDeque<(u64, usize)>) {
+        let mut all = self.all();
+        found.retain(|(index, _)| all.front().is_none_or(|(first, _)| index < first));
+        found.append(&mut all);
+        *all = found;
     }
 
     fn append(&self, new: Vec<(u64, usize)>) {
@@ -345,7 +358,13 @@ mod tests {
         sizes.append(vec![(8, 50), (9, 50)]);
         sizes.purge(3);
         assert_eq!(sizes.after(None), 4 * 100 + 2 * 50);
-        sizes.reset(VecDeque::new());
-        assert_eq!(sizes.after(None), 0);
+    }
+
+    #[test]
+    fn what_the_file_had_counts_once_beside_what_was_appended_meanwhile() {
+        let sizes = Sizes::default();
+        sizes.append(vec![(3, 1), (4, 1)]);
+        sizes.prepend((1..=3).map(|index| (index, 100)).collect());
+        assert_eq!((sizes.after(None), sizes.after(Some(2))), (202, 2));
     }
 }

@@ -107,6 +107,8 @@ pub(crate) struct OpenRows<'a> {
     oldest_past: Cell<u64>,
     /// the last place of such a record that was read before these entries: every change of a configuration looks at the oldest
     place: RefCell<Option<(u64, Row)>>,
+    /// as these entries leave them, not encoded yet: every change of a configuration reads and writes them
+    counters: Option<Change>,
     /// whether the file is being read at this moment
     reading: Cell<bool>,
 }
@@ -117,7 +119,14 @@ pub(crate) type Ran = Result<(Reply, Vec<Change>), String>;
 impl<'a> OpenRows<'a> {
     pub(crate) fn new(before: &'a LatestRows<'a>) -> Self {
         let oldest_past = Cell::new(before.waiting.oldest_past);
-        Self { before, new: Layer::new(), oldest_past, place: RefCell::default(), reading: Cell::new(false) }
+        Self {
+            before,
+            new: Layer::new(),
+            oldest_past,
+            place: RefCell::default(),
+            counters: None,
+            reading: Cell::new(false),
+        }
     }
 
     /// Decides what `command` does, and does it. Where it can do nothing, nothing has changed.
@@ -126,8 +135,10 @@ impl<'a> OpenRows<'a> {
             Ok(decided) => decided?,
             Err(reason) => return Ok(Err(reason)),
         };
+        let counts = |change: &&Change| matches!(change.key, RowKey::ConfigCounters);
         // all of them before the first counts
-        let stored: Result<Vec<Stored>, TxnError> = changes.iter().map(stored).collect();
+        let stored: Result<Vec<Stored>, TxnError> =
+            changes.iter().filter(|change| !counts(change)).map(stored).collect();
         match stored {
             Ok(stored) => self.new.extend(stored),
             Err(TxnError::Undecodable { what, reason }) => {
@@ -135,12 +146,16 @@ impl<'a> OpenRows<'a> {
             }
             Err(error @ TxnError::Redb(_)) => return Err(error),
         }
+        if let Some(counters) = changes.iter().rfind(counts) {
+            self.counters = Some(counters.clone());
+        }
         Ok(Ok((reply, changes)))
     }
 
     /// What is left of it, if the rows contain `applied` now.
-    pub(crate) fn finish(self, applied: AppliedRecord) -> Applying {
-        Applying { rows: self.new, applied, oldest_past: self.oldest_past.get() }
+    pub(crate) fn finish(mut self, applied: AppliedRecord) -> Result<Applying, TxnError> {
+        self.new.extend(self.counters.as_ref().map(stored).transpose()?);
+        Ok(Applying { rows: self.new, applied, oldest_past: self.oldest_past.get() })
     }
 
     fn place(&self, number: u64, key: &[u8]) -> Result<Option<Row>, TxnError> {
@@ -193,6 +208,9 @@ impl Rows for OpenRows<'_> {
     type Error = TxnError;
 
     fn get(&self, key: &RowKey) -> Result<Option<Row>, TxnError> {
+        if let (RowKey::ConfigCounters, Some(counters)) = (key, &self.counters) {
+            return Ok(counters.row.clone());
+        }
         let stored = row_key(key);
         match (self.new.get(&stored), key) {
             (Some(new), _) => new.as_deref().map(|value| decode(value, || name(&stored))).transpose(),

@@ -226,7 +226,7 @@ fn apply_all(db: &Arc<Db>, entries: Vec<Entry>) -> Result<Outcome, DbError> {
                 outcome.committed.push(Committed { index: entry.log_id.index, changes });
             }
         }
-        Ok((outcome, rows.finish(state)))
+        Ok((outcome, rows.finish(state)?))
     })?;
     if memberships.is_empty() && outcome.quarantined.is_empty() {
         db.apply(&turn, new)?;

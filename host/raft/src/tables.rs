@@ -19,6 +19,7 @@ use muster_core::ids::ServiceKey;
 use muster_core::persist::RowKey;
 use muster_core::plugin::PluginKind;
 use redb::TableDefinition;
+use std::borrow::Cow;
 use std::ops::{Range, RangeFrom};
 
 /// Format of the file, stored under [`meta::FORMAT`]. Raise it when a release cannot read what the next one
@@ -111,8 +112,8 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Config(config) => of_config(CONFIG, config),
         RowKey::ConfigText(config, gray) => with_part(of_config(CONFIG_TEXT, config), gray),
         RowKey::Past(config, number) => with_number(of_config(PAST, config), *number),
-        RowKey::PastText(number) => with_number(vec![PAST_TEXT], *number),
-        RowKey::PastPlace(number) => with_number(vec![PAST_PLACE], *number),
+        RowKey::PastText(number) => of_number(PAST_TEXT, *number),
+        RowKey::PastPlace(number) => of_number(PAST_PLACE, *number),
         RowKey::ConfigCounters => vec![CONFIG_COUNTERS],
         RowKey::Namespace(id) => with_part(vec![NAMESPACE], id),
         RowKey::Access(AccessKey::Policy) => vec![ACCESS, POLICY],
@@ -120,14 +121,19 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Access(AccessKey::User(name)) => with_part(vec![ACCESS, USER], name),
         RowKey::Access(AccessKey::Role(name)) => with_part(vec![ACCESS, ROLE], name),
         RowKey::Access(AccessKey::Key(name)) => with_part(vec![ACCESS, KEY], name),
-        RowKey::Audit(number) => with_number(vec![AUDIT], *number),
+        RowKey::Audit(number) => of_number(AUDIT, *number),
         RowKey::AuditEnds => vec![AUDIT_ENDS],
-        RowKey::Turn(number) => with_number(vec![TURN], *number),
+        RowKey::Turn(number) => of_number(TURN, *number),
         RowKey::TurnEnds => vec![TURN_ENDS],
         RowKey::Quota(Scope::Cluster) => vec![QUOTA, OF_CLUSTER],
         RowKey::Quota(Scope::Group(group)) => with_part(vec![QUOTA, OF_GROUP], group),
         RowKey::Quota(Scope::Namespace(id)) => with_part(vec![QUOTA, OF_NAMESPACE], id),
     }
+}
+
+/// The kind of a key that is a number which is counted up: new rows of such a kind are neighbours.
+pub(crate) fn numbered(key: &[u8]) -> Option<u8> {
+    key.first().copied().filter(|tag| matches!(*tag, PAST_TEXT | PAST_PLACE | AUDIT | TURN))
 }
 
 /// Where the rows are that whoever follows configurations and users hears of.
@@ -141,12 +147,12 @@ pub(crate) fn recorded_before(book: Book, number: u64) -> Range<Vec<u8>> {
         Book::Changes => AUDIT,
         Book::Health => TURN,
     };
-    vec![tag]..with_number(vec![tag], number)
+    vec![tag]..of_number(tag, number)
 }
 
 /// Where the records of the past are, in the order in which they were written, from the one of this number on.
 pub(crate) fn past_places(first: u64) -> Range<Vec<u8>> {
-    with_number(vec![PAST_PLACE], first)..vec![CONFIG_COUNTERS]
+    of_number(PAST_PLACE, first)..vec![CONFIG_COUNTERS]
 }
 
 /// Where the records of the past of `config` are, in the order in which they were written.
@@ -227,6 +233,10 @@ fn of_parts(tag: u8, parts: [&str; 3]) -> Vec<u8> {
     parts.into_iter().fold(key, with_part)
 }
 
+fn of_number(tag: u8, number: u64) -> Vec<u8> {
+    [&[tag][..], &number.to_be_bytes()].concat()
+}
+
 fn with_number(mut key: Vec<u8>, number: u64) -> Vec<u8> {
     key.extend(number.to_be_bytes());
     key
@@ -253,12 +263,12 @@ fn all_below(prefix: Vec<u8>) -> Range<Vec<u8>> {
 }
 
 fn take_service(rest: &mut &[u8]) -> Option<ServiceKey> {
-    let (namespace, group, name) = (take_part(rest)?, take_part(rest)?, take_part(rest)?);
+    let (namespace, group, name) = (borrow_part(rest)?, borrow_part(rest)?, borrow_part(rest)?);
     Some(ServiceKey::new(&namespace, &group, &name))
 }
 
 fn take_config(rest: &mut &[u8]) -> Option<ConfigKey> {
-    let (namespace, group, data_id) = (take_part(rest)?, take_part(rest)?, take_part(rest)?);
+    let (namespace, group, data_id) = (borrow_part(rest)?, borrow_part(rest)?, borrow_part(rest)?);
     Some(ConfigKey::new(&namespace, &group, &data_id))
 }
 
@@ -290,6 +300,14 @@ fn take_number(rest: &mut &[u8]) -> Option<u64> {
     let (number, after) = rest.split_first_chunk()?;
     *rest = after;
     Some(u64::from_be_bytes(*number))
+}
+
+/// Without a copy where nothing is escaped.
+fn borrow_part<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, str>> {
+    let (plain, after) = rest.split_at(rest.iter().position(|byte| *byte == ESCAPE)?);
+    let [_, END, after @ ..] = after else { return take_part(rest).map(Cow::Owned) };
+    *rest = after;
+    std::str::from_utf8(plain).ok().map(Cow::Borrowed)
 }
 
 fn take_part(rest: &mut &[u8]) -> Option<String> {

@@ -14,6 +14,7 @@ pub struct Edit {
     /// when, since the Unix epoch
     pub at: Millis,
     /// by whom, as far as that was said
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<Box<str>>,
     /// from which address
     pub ip: Box<str>,
@@ -33,8 +34,10 @@ pub enum Act {
         /// what is said of it
         given: Box<Given>,
         /// whom it is for; none for everybody
+        #[serde(skip_serializing_if = "Option::is_none")]
         gray: Option<GrayRule>,
         /// only if this is the MD5 of the version that is there; where there is none, it does not matter (C-033, C-034)
+        #[serde(skip_serializing_if = "Option::is_none")]
         only_if: Option<String>,
     },
     /// the same with a text that was sent ahead

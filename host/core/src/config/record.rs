@@ -182,20 +182,28 @@ impl Version {
 #[serde(rename_all = "kebab-case", default)]
 pub struct Given {
     /// none keeps the type that it had, and makes a new one text
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<Kind>,
     /// none keeps it (C-018)
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<Box<str>>,
     /// none keeps them (C-019)
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<Box<str>>>,
     /// replaced each time, also by none (C-020)
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
     /// replaced each time
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Box<str>>,
     /// replaced each time
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<Box<str>>,
     /// replaced each time
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub schema: Option<Box<str>>,
     /// the key of an encrypted text
+    #[serde(skip_serializing_if = "str::is_empty")]
     pub encrypted_key: Box<str>,
 }
 

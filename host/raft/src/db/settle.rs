@@ -2,9 +2,10 @@
 
 use super::{Db, DbError, TxnError, put_meta};
 use crate::late::{Applying, Layer, Turn};
-use crate::rows::{self, LatestRows};
-use crate::tables::{ROWS, meta};
-use redb::{Durability, ReadableDatabase, WriteTransaction};
+use crate::rows::{self, FileRows, LatestRows};
+use crate::tables::{ROWS, meta, numbered};
+use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
+use std::ops::Bound;
 
 impl Db {
     /// Runs `work` on all rows as they are.
@@ -52,12 +53,8 @@ impl Db {
     ) -> Result<(), DbError> {
         let waiting = self.late.waiting();
         self.write_file(Durability::None, |txn| {
-            put(txn, &waiting.rows)?;
-            let mut applied = waiting.applied.as_ref();
-            if let Some(new) = &new {
-                put(txn, &new.rows)?;
-                applied = Some(&new.applied);
-            }
+            put(txn, [&waiting.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
+            let applied = new.as_ref().map(|new| &new.applied).or(waiting.applied.as_ref());
             applied.map_or(Ok(()), |applied| put_meta(txn, meta::APPLIED, applied))?;
             also(txn)
         })?;
@@ -84,15 +81,46 @@ impl Db {
     }
 }
 
-fn put(txn: &WriteTransaction, rows: &Layer) -> Result<(), TxnError> {
+/// Writes layers, of which the later one counts. In one pass: a second one would come to pages that have left the cache.
+fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a Layer>) -> Result<(), TxnError> {
+    let mut all: Vec<_> = layers.flatten().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
+    all.sort_by_key(|(key, _)| *key);
     let mut file = txn.open_table(ROWS)?;
-    rows.iter().try_for_each(|(key, value)| rows::put(&mut file, key, value.as_deref()))
+    let kind = |(key, value): &LateRow<'_>| value.and(numbered(key));
+    for run in all.chunk_by(|one, next| kind(one).is_some() && kind(one) == kind(next)) {
+        let done = append(&mut file, run)?;
+        run[done..].iter().try_for_each(|(key, value)| rows::put(&mut file, key, *value))?;
+    }
+    Ok(())
+}
+
+/// A key, and what its row becomes.
+type LateRow<'a> = (&'a [u8], Option<&'a [u8]>);
+
+/// Writes rows for as long as they are new and neighbours, and answers how many. That fills whole pages; one row after the other
+/// leaves each half empty.
+fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnError> {
+    let [(first, _), _, ..] = run else { return Ok(0) };
+    let (mut gap, mut done) = (file.lower_bound_mut(Bound::Included(first))?, 0);
+    while let Some((key, Some(value))) = run.get(done) {
+        match gap.insert_before(key, value) {
+            Err(CursorError::UnorderedKey) => break,
+            inserted => inserted.map_err(redb::Error::from)?,
+        }
+        done += 1;
+    }
+    gap.close()?;
+    Ok(done)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::db::{Txn, Verify};
+    use crate::tables::row_key;
+    use muster_core::persist::RowKey;
+    use rand::prelude::*;
+    use redb::ReadableTableMetadata;
     use std::sync::Arc;
 
     #[test]
@@ -117,5 +145,33 @@ mod tests {
         assert_eq!(db.view().unwrap().read(in_file).unwrap(), (None, true));
         change(Some(&[2; 4 << 20]));
         assert!(db.read_file(in_file).unwrap().0.is_some(), "what is much does not wait");
+    }
+
+    #[test]
+    fn the_file_has_what_the_last_layer_says_whether_rows_are_new_neighbours_or_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1), Verify::Never).unwrap();
+        let kinds =
+            [RowKey::PastText, RowKey::PastPlace, |number: u64| RowKey::Namespace(number.to_string())];
+        let (mut random, mut wanted) = (StdRng::seed_from_u64(1), Layer::new());
+        for round in 0..60 {
+            let mut layers = [Layer::new(), Layer::new()];
+            for run in 0..6 {
+                let first = random.random_range(0..200) + round * 20;
+                let (kind, stays) = (kinds[random.random_range(0..3)], random.random_bool(0.8));
+                for number in first..first + random.random_range(1..50) {
+                    let value = stays.then(|| vec![random.random(); 1 << random.random_range(0..14)]);
+                    layers[run % 2].insert(row_key(&kind(number)), value);
+                }
+            }
+            db.write_file(Durability::None, |txn| put(txn, layers.iter())).unwrap();
+            wanted.extend(layers.into_iter().flatten());
+            assert!(wanted.iter().all(|(key, value)| db.row(key).unwrap() == *value), "round {round}");
+        }
+        // A snapshot begins with this number.
+        let count = db.read(|txn| Ok(txn.open_table(ROWS)?.len()?)).unwrap();
+        assert_eq!(count, wanted.values().flatten().count() as u64);
+        db.close().unwrap();
+        Db::open(db.path(), Some(1), Verify::First).unwrap();
     }
 }

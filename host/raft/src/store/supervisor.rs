@@ -171,6 +171,9 @@ async fn make_way(engine: &Engine, conduct: &Conduct) {
 
 /// Raft counts entries, and an entry may have any size.
 async fn bound_log(engine: &Engine, short: bool) {
+    if let Err(error) = engine.elections.log.measure().await {
+        tracing::debug!(%error, "the size of the log is not known yet");
+    }
     let (covered, purged) = {
         let metrics = engine.metrics.borrow();
         (metrics.snapshot.map(|id| id.index), metrics.purged.map(|id| id.index))
