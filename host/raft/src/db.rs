@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// Bytes of the file kept in memory, each of which takes nearly two there. Rows are read from it when they change and at a
 /// start, no query does: redb's own default of 1 GiB would only grow with the file.
-const CACHE: usize = 10 << 20;
+const CACHE: usize = 8 << 20;
 
 /// Bytes of a file whose checksums are checked within about 50 ms.
 const SMALL: u64 = 16 << 20;

@@ -24,9 +24,6 @@ const MOST_BYTES: usize = 256 << 10;
 /// The moment for those who were just answered: this part of what the last entry took, and never more than the other.
 const BACK_SOON: (u32, Duration) = (4, Duration::from_millis(2));
 
-/// Many need longer: so much for each answer and the request after it, and never more than the other.
-const BACK_EACH: (Duration, Duration) = (Duration::from_micros(75), Duration::from_millis(5));
-
 /// Who is not back after this was not about to write again.
 const GONE: Duration = Duration::from_millis(10);
 
@@ -83,8 +80,7 @@ struct Crowd {
 impl Crowd {
     /// So many, when the last entry took so long.
     fn seen(size: usize, took: Duration) -> Self {
-        let all = BACK_EACH.0.saturating_mul(u32::try_from(size).unwrap_or(u32::MAX)).min(BACK_EACH.1);
-        let patience = (took / BACK_SOON.0).min(BACK_SOON.1).max(all);
+        let patience = (took / BACK_SOON.0).min(BACK_SOON.1);
         Self { size: size.min(MOST_COMMANDS), patience, at: Instant::now() }
     }
 
@@ -200,8 +196,6 @@ mod tests {
         tokio::join!(crowd.gather(&mut queue, &mut waiting), back);
         assert_eq!(waiting.len(), 3);
 
-        let many = [64, usize::MAX].map(|size| Crowd::seen(size, Duration::ZERO).patience);
-        assert_eq!(many, [64 * BACK_EACH.0, BACK_EACH.1]);
         let brief = Crowd::seen(5, minute);
         assert_eq!(brief.patience, BACK_SOON.1);
         brief.gather(&mut queue, &mut waiting).await;
