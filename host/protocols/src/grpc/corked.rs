@@ -3,12 +3,14 @@
 //! The HTTP/2 library writes each frame of more than 256 bytes by itself: an answer and its status are two system calls and two
 //! packets, a list of 100 instances four. Each costs more than copying all of them. Nothing is kept between two writes.
 
+use muster_base::bell::Bell;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::yield_now;
 
 /// Bytes that are held back; then the writer waits for the socket.
 const MOST: usize = 64 << 10;
@@ -54,12 +56,26 @@ impl<I: AsyncWrite + Unpin> Corked<I> {
     /// # Errors
     /// Those of the socket.
     pub(super) async fn drive<T>(&self, mut work: impl FnMut(&mut Context<'_>) -> Poll<T>) -> io::Result<T> {
+        let mut bell = Bell::default();
         loop {
-            match poll_fn(|context| self.poll_turn(&mut work, context)).await? {
-                Some(done) => return Ok(done),
-                None => tokio::task::yield_now().await,
+            let turn = poll_fn(|context| bell.poll(context, |context| self.poll_turn(&mut work, context)));
+            if let Some(done) = turn.await? {
+                return Ok(done);
+            }
+            yield_now().await;
+            if self.send_now()?.is_pending() {
+                bell.ring();
+            }
+            if bell.has_rung() {
+                // Mostly for nothing, after a push: the other subscribers get theirs first.
+                yield_now().await;
             }
         }
+    }
+
+    /// Sends what the socket takes. Nobody is woken for the rest.
+    fn send_now(&self) -> Poll<io::Result<()>> {
+        self.inner().poll_send(&mut Context::from_waker(Waker::noop()))
     }
 
     /// Ready with none where something [`SHORT`] is left for the next turn.
@@ -86,7 +102,7 @@ impl<I: AsyncWrite + Unpin> Corked<I> {
 impl<I: AsyncWrite + Unpin> Drop for Corked<I> {
     /// A connection that is closed between two turns still sends its last answer, if the socket takes it.
     fn drop(&mut self) {
-        let _ = self.inner().poll_send(&mut Context::from_waker(Waker::noop()));
+        let _ = self.send_now();
     }
 }
 
@@ -189,6 +205,21 @@ mod tests {
         assert!(far.read_u8().now_or_never().is_none());
         drop(socket);
         assert_eq!(far.read_u8().await.unwrap(), 7);
+    }
+
+    #[tokio::test]
+    async fn the_rest_of_a_short_answer_is_sent_when_the_client_has_room() {
+        let (near, mut far) = duplex(1);
+        let (socket, mut got) = (Corked::new(near), [0; 4]);
+        let mut work = pin!(async {
+            (&socket).write_all(b"long").await.unwrap();
+            tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+        });
+        tokio::select! {
+            _ = socket.drive(|context| work.poll_unpin(context)) => {}
+            _ = far.read_exact(&mut got) => {}
+        }
+        assert_eq!(&got, b"long");
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@ use super::counters::one_more;
 use super::transport::Transport;
 use crate::tls::Opened;
 use futures_util::FutureExt;
+use muster_base::bell::seldom;
 use muster_base::tasks::{TaskResult, Tasks};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -52,10 +53,10 @@ impl Server {
         let server = self.clone();
         let streams = tasks.clone();
         tasks.spawn("grpc-connection", |stop| async move {
+            let closed = std::pin::pin!(stop.run_until_cancelled(connection.close.cancelled()));
             tokio::select! {
                 () = server.transport(stream, &connection, &streams) => {}
-                () = connection.close.cancelled() => {}
-                () = stop.cancelled() => {}
+                _ = seldom(closed) => {}
             }
             server.end(&connection, stop.is_cancelled()).await;
             Ok(())
