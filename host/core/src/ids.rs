@@ -53,7 +53,10 @@ impl From<Parts<'_>> for ServiceKey {
     fn from(Parts { namespace, group, name }: Parts<'_>) -> Self {
         let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
         let (group, name) = (namespace.len(), text.len() - name.len());
-        Self(Arc::new(Keyed { hash: HASHES.hash_one((group, &text)), text, group, name }))
+        // In one piece: a hasher takes its time for each.
+        let mut hasher = HASHES.build_hasher();
+        hasher.write(text.as_bytes());
+        Self(Arc::new(Keyed { hash: hasher.finish() ^ group as u64, text, group, name }))
     }
 }
 
@@ -113,7 +116,7 @@ impl ServiceKey {
     pub fn new(namespace: &str, group: &str, name: &str) -> Self {
         let namespace = or_default(namespace, PUBLIC);
         let group = or_default(group, DEFAULT_GROUP);
-        Parts { namespace: namespace.into(), group: group.into(), name: name.trim().into() }.into()
+        Parts { namespace: namespace.into(), group: group.into(), name: trimmed(name).into() }.into()
     }
 
     /// From `group@@name`, or a bare name which then belongs to `DEFAULT_GROUP`.
@@ -174,8 +177,15 @@ pub fn split_grouped(name: &str) -> Option<(&str, &str)> {
     Some((&name[..at], &name[at + GROUP_SEPARATOR.len()..]))
 }
 
+/// [`str::trim`] for names and parameters: hardly any has blanks around it, and two bytes tell that.
+#[inline]
+pub fn trimmed(text: &str) -> &str {
+    let is_graphic = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_graphic);
+    if is_graphic(text.as_bytes().first()) && is_graphic(text.as_bytes().last()) { text } else { text.trim() }
+}
+
 fn or_default<'a>(text: &'a str, default: &'a str) -> &'a str {
-    let text = text.trim();
+    let text = trimmed(text);
     if text.is_empty() { default } else { text }
 }
 

@@ -68,7 +68,9 @@ const DATA_ID: Limit = Limit { label: "dataId", max: 256, allowed: |text| text.b
 const SERVICE: Limit = Limit {
     label: "serviceName",
     max: 512,
-    allowed: |text| !text.starts_with('@') && !text.contains("@@") && text.chars().all(plain),
+    allowed: |text| {
+        text.bytes().all(item) || !text.starts_with('@') && !text.contains("@@") && text.chars().all(plain)
+    },
 };
 const CLUSTER: Limit = Limit { label: "cluster", max: 64, allowed: |text| text.bytes().all(word_or_dash) };
 const IP: Limit = Limit { label: "ip", max: 128, allowed: |text| text.chars().all(plain) };

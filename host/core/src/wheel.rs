@@ -22,12 +22,14 @@ pub struct Wheel<T> {
     /// whether time has begun; before that the cursor follows the earliest timer
     advanced: bool,
     len: usize,
+    /// the next slot that has timers; every request to the rules asks for it
+    next: Option<u64>,
 }
 
 impl<T> Default for Wheel<T> {
     fn default() -> Self {
         let slots = (0..SLOTS).map(|_| Vec::new()).collect();
-        Self { slots, occupied: [0; WORDS], cursor: 0, advanced: false, len: 0 }
+        Self { slots, occupied: [0; WORDS], cursor: 0, advanced: false, len: 0, next: None }
     }
 }
 
@@ -53,27 +55,28 @@ impl<T> Wheel<T> {
         self.slots[index].push((slot, item));
         self.occupied[index / 64] |= 1 << (index % 64);
         self.len += 1;
+        self.next = self.next_slot();
     }
 
     /// When [`Wheel::advance`] has something to do; may be early by whole turns for timers far ahead.
     pub fn next_deadline(&self) -> Option<Millis> {
-        let ahead = self.next_occupied((self.cursor % SLOTS) as usize)?;
-        Some(Millis((self.cursor + ahead) * SLOT))
+        self.next.map(|slot| Millis(slot * SLOT))
+    }
+
+    fn next_slot(&self) -> Option<u64> {
+        Some(self.cursor + self.next_occupied((self.cursor % SLOTS) as usize)?)
     }
 
     /// Takes out every timer whose time has come, oldest slot first.
     pub fn advance(&mut self, now: Millis, mut fire: impl FnMut(T)) {
         let last = now.0 / SLOT;
-        while let Some(ahead) = self.next_occupied((self.cursor % SLOTS) as usize) {
-            let slot = self.cursor + ahead;
-            if slot > last {
-                break;
-            }
+        while let Some(slot) = self.next_slot().filter(|slot| *slot <= last) {
             self.fire_slot(slot, &mut fire);
             self.cursor = slot + 1;
         }
         self.cursor = self.cursor.max(last + 1);
         self.advanced = true;
+        self.next = self.next_slot();
     }
 
     fn fire_slot(&mut self, slot: u64, fire: &mut impl FnMut(T)) {

@@ -1,45 +1,101 @@
 //! The name of a configuration.
 
-use crate::ids::PUBLIC;
-use serde::{Deserialize, Serialize};
+use crate::ids::{PUBLIC, trimmed};
+use arcstr::ArcStr;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt;
-use std::sync::Arc;
+use std::hash::{Hash, Hasher};
 
 /// Between the parts of a group key.
 pub const GROUP_KEY_SEPARATOR: char = '+';
 
 /// Identity of a configuration: namespace, group and data id. Cheap to clone.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ConfigKey(Arc<Parts>);
+#[derive(Clone, PartialEq, Eq)]
+pub struct ConfigKey {
+    /// the three, one behind the other: one place in memory to keep, to compare and to hash
+    text: ArcStr,
+    /// where group and data id begin
+    group: usize,
+    data_id: usize,
+}
 
-#[derive(PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-struct Parts {
-    namespace: Box<str>,
-    group: Box<str>,
-    data_id: Box<str>,
+/// A key as it is stored, and as keys are sorted.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Parts<'a> {
+    #[serde(borrow)]
+    namespace: Cow<'a, str>,
+    #[serde(borrow)]
+    group: Cow<'a, str>,
+    #[serde(borrow)]
+    data_id: Cow<'a, str>,
+}
+
+impl Ord for ConfigKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.parts().cmp(&other.parts())
+    }
+}
+
+impl PartialOrd for ConfigKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for ConfigKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_usize(self.group << 16 ^ self.data_id);
+        state.write(self.text.as_bytes());
+    }
+}
+
+impl Serialize for ConfigKey {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.parts().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for ConfigKey {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Parts::deserialize(deserializer).map(|parts| Self::of(&parts.namespace, &parts.group, &parts.data_id))
+    }
 }
 
 impl ConfigKey {
     /// The configuration `data_id` of `group` in `namespace`, of which a blank one and `null` are the default one. Group and
     /// data id are as they were given, but for blanks around them.
     pub fn new(namespace: &str, group: &str, data_id: &str) -> Self {
-        let namespace = canonical_namespace(namespace).into();
-        Self(Arc::new(Parts { namespace, group: group.trim().into(), data_id: data_id.trim().into() }))
+        Self::of(canonical_namespace(namespace), trimmed(group), trimmed(data_id))
+    }
+
+    fn of(namespace: &str, group: &str, data_id: &str) -> Self {
+        let text = [namespace, group, data_id].concat().into();
+        Self { text, group: namespace.len(), data_id: namespace.len() + group.len() }
+    }
+
+    fn parts(&self) -> Parts<'_> {
+        Parts {
+            namespace: self.namespace().into(),
+            group: self.group().into(),
+            data_id: self.data_id().into(),
+        }
     }
 
     /// The namespace id.
     pub fn namespace(&self) -> &str {
-        &self.0.namespace
+        &self.text[..self.group]
     }
 
     /// The group.
     pub fn group(&self) -> &str {
-        &self.0.group
+        &self.text[self.group..self.data_id]
     }
 
     /// The data id.
     pub fn data_id(&self) -> &str {
-        &self.0.data_id
+        &self.text[self.data_id..]
     }
 
     /// `dataId+group`, and the namespace behind it when one is given, as lists of listeners name it. Source: Nacos `GroupKey2`.
@@ -67,7 +123,7 @@ impl ConfigKey {
 
 /// The one id of a namespace, however a client of whichever release writes the default one (C-003, C-004, C-005).
 pub fn canonical_namespace(text: &str) -> &str {
-    let text = text.trim();
+    let text = trimmed(text);
     let is = |word: &str| text.eq_ignore_ascii_case(word);
     if text.is_empty() || is(PUBLIC) || is("null") { PUBLIC } else { text }
 }
@@ -87,6 +143,16 @@ impl fmt::Debug for ConfigKey {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_are_stored_told_apart_and_sorted_part_by_part() {
+        let stored = r#"{"namespace":"a","group":"b\"","data_id":"ü"}"#;
+        let key: ConfigKey = serde_json::from_str(stored).unwrap();
+        assert_eq!(key, ConfigKey::new("a", "b\"", "ü"));
+        assert_eq!(serde_json::to_string(&key).unwrap(), stored);
+        assert_ne!(ConfigKey::new("a", "bc", "d"), ConfigKey::new("ab", "c", "d"));
+        assert!(ConfigKey::new("a", "z", "d") < ConfigKey::new("ab", "c", "d"));
+    }
 
     #[test]
     fn c003_c004_c005_the_default_namespace_has_one_id() {

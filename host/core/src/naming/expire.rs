@@ -1,7 +1,7 @@
 //! What silence leads to: unhealthy, removed, forgotten.
 
 use super::distro::Word;
-use super::registry::{Alarm, Client, Heard, Pulse, Sign};
+use super::registry::{Alarm, Client, Pulse};
 use super::{Effect, Naming, Timer};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
@@ -25,7 +25,7 @@ impl Naming {
     /// Notes that an ip:port client spoke; the first word starts its idle timer.
     pub(super) fn see(&mut self, now: Millis, id: &ClientId) {
         let (client, new) = self.registry.client(now, id);
-        client.seen = Sign::new(now, Heard::Here);
+        client.hear(now);
         self.watch_new(now, id, new);
     }
 

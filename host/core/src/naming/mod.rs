@@ -350,12 +350,12 @@ impl Naming {
     /// answered with a push to that subscriber alone.
     pub fn subscribe(&mut self, now: Millis, subscription: Subscription) {
         let id = subscription.client.clone();
-        self.see(now, &id);
-        let known =
-            self.registry.clients.get(&id).and_then(|client| client.subscription(&subscription.service));
-        if known.is_some_and(|old| **old == subscription) {
-            return;
+        if let Some(client) = self.registry.clients.get_mut(&id)
+            && client.subscription(&subscription.service).is_some_and(|old| **old == subscription)
+        {
+            return client.hear(now);
         }
+        self.see(now, &id);
         let service = self.registry.own(&subscription.service);
         let subscription = Subscription { service: service.clone(), ..subscription };
         let (client, _) = self.registry.client(now, &id);
@@ -671,13 +671,9 @@ impl Naming {
 
     /// When [`Naming::tick`] has something to do.
     pub fn next_deadline(&self) -> Option<Millis> {
-        let housekeeping = self
-            .clean_at
-            .into_iter()
-            .chain(self.sweep_at)
-            .chain(self.release_at())
-            .chain(self.distro_deadline());
-        self.wheel.next_deadline().into_iter().chain(self.pushes.next_deadline()).chain(housekeeping).min()
+        let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
+        let all = [timer, push, self.clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
+        all.iter().flatten().copied().min()
     }
 
     /// Does everything whose time has come.

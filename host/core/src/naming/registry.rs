@@ -146,6 +146,11 @@ pub(super) struct Client {
 }
 
 impl Client {
+    /// It spoke to this node.
+    pub(super) fn hear(&mut self, now: Millis) {
+        self.seen = Sign::new(now, Heard::Here);
+    }
+
     /// What it subscribed to.
     pub(super) fn subscriptions(&self) -> impl Iterator<Item = &Arc<Subscription>> {
         self.subscriptions.iter().flat_map(|all| all.values())
