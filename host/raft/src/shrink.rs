@@ -9,6 +9,8 @@ const LEAST: u64 = 64 << 20;
 /// How many times its contents a file has before it is made smaller. It grows by doubling, so half of it may be room that
 /// new data are about to take.
 const TIMES: u64 = 4;
+/// How many times their bytes rows take in their pages.
+const IN_PAGES: u64 = 2;
 
 impl Db {
     /// Gives back to the disk what nothing uses any more, where that is most of the file. Nobody reads or writes meanwhile, so
@@ -18,7 +20,7 @@ impl Db {
         // To look takes time with everything in the file. Until the first snapshot nothing was taken out of the log.
         let Some(record) = record else { return Ok(()) };
         let before = self.bytes();
-        if before < LEAST + TIMES * record.bytes {
+        if before < LEAST + TIMES * IN_PAGES * record.bytes {
             return Ok(());
         }
         self.sound()?;
