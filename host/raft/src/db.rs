@@ -27,8 +27,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// Bytes of the file kept in memory, each of which takes nearly two there. Rows are read from it when they change and at a
-/// start, no query does: redb's own default of 1 GiB would only grow with the file.
-const CACHE: usize = 8 << 20;
+/// start, no query does: redb's own default of 1 GiB would only grow with the file. A transaction may change half of it; of a
+/// larger one redb writes each page twice. That is enough for most of what [`late`](crate::late) lets wait.
+const CACHE: usize = 16 << 20;
 
 /// Bytes of a file whose checksums are checked within about 50 ms.
 const SMALL: u64 = 16 << 20;

@@ -10,17 +10,19 @@
 
 use crate::db_error::TxnError;
 use crate::records::AppliedRecord;
-use crate::tables::meta;
+use crate::tables::{meta, numbered};
 use crate::values::{Txn, get_meta};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
-/// Changes that wait at most. To write them takes milliseconds, in which nothing else is written.
-const MOST_CHANGES: usize = 3_000;
-/// The same in bytes of keys and values.
+/// Pages of the file that may wait to be changed. To write them takes tens of milliseconds, in which nothing else is written.
+const MOST_PAGES: usize = 4_096;
+/// Bytes of keys and values of the changes that wait at most. It bounds what a start applies again, too.
 const MOST_BYTES: usize = 2 << 20;
-/// Bytes of the file that a change may take: a page, and its part of those above.
+/// Bytes of rows that fill a page.
+const PAGE: usize = 4 << 10;
+/// Bytes of the file that a page may take, with its part of those above.
 const COST: u64 = 8 << 10;
 
 /// Rows as they are stored, by key; none where one was removed.
@@ -39,7 +41,7 @@ pub(crate) struct Applying {
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Late {
-    /// changes that may wait
+    /// pages that may wait
     most: usize,
     /// nothing may wait at the moment
     hurries: AtomicBool,
@@ -53,9 +55,9 @@ pub(crate) struct Turn<'a>(#[expect(dead_code, reason = "ends with it")] MutexGu
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     pub(crate) rows: Layer,
-    /// how often they were changed: more than there are rows, where some change again and again
-    changes: usize,
-    /// of all these changes
+    /// how many of them may have a page of their own
+    scattered: usize,
+    /// of all changes, also of those that a later one has replaced
     bytes: usize,
     /// what all rows contain with these; none where the file says it
     pub(crate) applied: Option<AppliedRecord>,
@@ -66,7 +68,7 @@ pub(crate) struct Waiting {
 impl Late {
     /// Of a file that has this reserve of bytes on its disk: what waits has to find room when nothing else does.
     pub(crate) fn within(reserve: u64) -> Self {
-        let most = usize::try_from(reserve / 2 / COST).map_or(MOST_CHANGES, |most| most.min(MOST_CHANGES));
+        let most = usize::try_from(reserve / 2 / COST).map_or(MOST_PAGES, |most| most.min(MOST_PAGES));
         Self { most, hurries: AtomicBool::new(false), turn: Mutex::default(), waiting: RwLock::default() }
     }
 
@@ -90,12 +92,17 @@ impl Late {
             |(key, value): (&Vec<u8>, &Option<Vec<u8>>)| key.len() + value.as_ref().map_or(0, Vec::len);
         let bytes: usize = new.rows.iter().map(size).sum();
         let mut waiting = self.waiting.write().unwrap_or_else(PoisonError::into_inner);
-        let (changes, bytes) = (waiting.changes + new.rows.len(), waiting.bytes + bytes);
-        if changes > self.most || bytes > MOST_BYTES || self.hurries.load(Ordering::Acquire) {
+        let bytes = waiting.bytes + bytes;
+        let pages = waiting.scattered + new.rows.len() + bytes / PAGE;
+        if pages > self.most || bytes > MOST_BYTES || self.hurries.load(Ordering::Acquire) {
             return Some(new);
         }
-        waiting.rows.extend(new.rows);
-        (waiting.changes, waiting.bytes) = (changes, bytes);
+        for (key, value) in new.rows {
+            let is_apart = numbered(&key).is_none();
+            let is_new = waiting.rows.insert(key, value).is_none();
+            waiting.scattered += usize::from(is_apart && is_new);
+        }
+        waiting.bytes = bytes;
         waiting.applied = Some(new.applied);
         waiting.oldest_past = new.oldest_past;
         None
@@ -122,6 +129,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tables::row_key;
+    use muster_core::persist::RowKey;
 
     #[test]
     fn what_waits_is_bounded() {
@@ -130,12 +139,29 @@ mod tests {
             let rows = Layer::from([(b"key".to_vec(), Some(value))]);
             late.add(&late.turn(), Applying { rows, ..Applying::default() }).is_none()
         };
-        assert!((0..MOST_CHANGES).all(|_| add(vec![1])) && !add(vec![2]));
+        assert!((0..MOST_BYTES / "key1".len()).all(|_| add(vec![1])) && !add(vec![2]));
         late.forget(&late.turn());
         assert!(late.waiting().applied.is_none() && add(vec![3]) && !add(vec![4; MOST_BYTES]));
         assert_eq!(late.waiting().rows[&b"key"[..]], Some(vec![3]));
         assert!(late.hurry(true) && !late.hurry(true) && !add(vec![5]), "there is no room later");
         assert!(!late.hurry(false) && add(vec![6]));
         assert!(Late::within(4 << 20).most < 500);
+    }
+
+    /// How many changes of about 400 bytes wait, where the disk has room for 100 pages.
+    fn waiting(key: impl Fn(u64) -> RowKey) -> usize {
+        let late = Late::within(100 * 2 * COST);
+        let waits = |number: &u64| {
+            let rows = Layer::from([(row_key(&key(*number)), Some(vec![0; 400]))]);
+            late.add(&late.turn(), Applying { rows, ..Applying::default() }).is_none()
+        };
+        (0..10_000).take_while(waits).count()
+    }
+
+    #[test]
+    fn rows_wait_by_the_pages_that_they_may_take() {
+        assert!((90..=100).contains(&waiting(|number| RowKey::Namespace(number.to_string()))));
+        assert!((900..=1_024).contains(&waiting(RowKey::PastText)), "neighbours");
+        assert!((900..=1_024).contains(&waiting(|_| RowKey::Switches)), "the same one again");
     }
 }

@@ -23,6 +23,8 @@ use tokio::time::Instant;
 /// Entries are handed to replication in portions of about this many bytes: little enough for signs of life to get
 /// between them on a slow line.
 const PORTION: usize = 512 << 10;
+/// Bytes by which the log may outgrow its bound with each start.
+const UNMEASURED: u64 = 256 << 10;
 
 /// The log and the vote of this node. Clones are the same log.
 #[derive(Clone, Debug)]
@@ -52,10 +54,11 @@ impl LogStore {
         }
     }
 
-    /// Finds out, once, how large the log is that the file had. That reads all of it, so it is put off until the checksums were
-    /// checked: a start does not wait for it, and no snapshot is made before.
+    /// Finds out, once, how large the log is that the file had. That reads all of it, so it is put off until it has grown by
+    /// [`UNMEASURED`]: it was within its bounds before. And until the checksums were checked: no snapshot is made before.
     pub(crate) async fn measure(&self) -> Result<(), DbError> {
-        if self.is_measured.load(Ordering::Relaxed) || !self.db.check().is_sound() {
+        let is_due = || self.sizes.after(None) >= UNMEASURED && self.db.check().is_sound();
+        if self.is_measured.load(Ordering::Relaxed) || !is_due() {
             return Ok(());
         }
         let sizes = blocking(&self.db, |db| {

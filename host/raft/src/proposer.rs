@@ -14,6 +14,7 @@ use openraft::error::{ClientWriteError, RaftError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Most commands of one entry. Keeps an entry's transaction in the range of milliseconds.
@@ -23,6 +24,9 @@ const MOST_BYTES: usize = 256 << 10;
 
 /// The moment for those who were just answered: this part of what the last entry took, and never more than the other.
 const BACK_SOON: (u32, Duration) = (4, Duration::from_millis(2));
+
+/// Turns of the runtime until a request that has arrived is here: one finds its socket ready, the next reads it.
+const TURNS: usize = 2;
 
 /// Who is not back after this was not about to write again.
 const GONE: Duration = Duration::from_millis(10);
@@ -84,7 +88,7 @@ impl Crowd {
         Self { size: size.min(MOST_COMMANDS), patience, at: Instant::now() }
     }
 
-    /// Waits until all are there again, or the moment is over.
+    /// Waits until all are there again, or the moment is over and nobody is just arriving.
     async fn gather(&self, queue: &mut mpsc::Receiver<Proposal>, waiting: &mut Vec<Proposal>) {
         let now = Instant::now();
         if now > self.at + GONE {
@@ -94,7 +98,13 @@ impl Crowd {
         while waiting.len() < self.size {
             let room = MOST_COMMANDS - waiting.len();
             if !matches!(timeout_at(until, queue.recv_many(waiting, room)).await, Ok(1..)) {
-                return;
+                // A busy node has requests in its sockets that it has not come to.
+                for _ in 0..TURNS {
+                    yield_now().await;
+                }
+                if queue.is_empty() || Instant::now() > self.at + GONE {
+                    return;
+                }
             }
         }
     }

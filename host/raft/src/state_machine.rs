@@ -19,7 +19,7 @@ use crate::types::{
     Applied, Batch, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership, TypeConfig,
 };
-use muster_core::persist::Change;
+use muster_core::persist::{Change, RowKey};
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use redb::{Durability, ReadableTable, WriteTransaction};
@@ -80,7 +80,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(Vec::new()) };
         let level = entries.iter().map(level).max().unwrap_or_default();
-        let outcome = blocking(&self.db, move |db| apply(db, entries)).await;
+        let feed = self.publisher.feed().clone();
+        let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants(key))).await;
         let outcome = outcome.map_err(|error| {
             tracing::error!(index = first.index, %error, "committed entries cannot be applied");
             StorageIOError::apply(first, any(&error))
@@ -190,9 +191,12 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
+/// Whether somebody hears of a row. Changes of all others are dropped at once, and the next command has their memory.
+type Heard<'a> = &'a dyn Fn(&RowKey) -> bool;
+
 /// Applies `entries` together, and tells of those that cannot be.
-pub(crate) fn apply(db: &Arc<Db>, entries: Vec<Entry>) -> Result<Outcome, DbError> {
-    let outcome = apply_all(db, entries)?;
+pub(crate) fn apply(db: &Arc<Db>, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Outcome, DbError> {
+    let outcome = apply_all(db, entries, heard)?;
     if !outcome.quarantined.is_empty() {
         quarantine::report(&outcome.quarantined);
         db.count_quarantined()?;
@@ -200,7 +204,7 @@ pub(crate) fn apply(db: &Arc<Db>, entries: Vec<Entry>) -> Result<Outcome, DbErro
     Ok(outcome)
 }
 
-fn apply_all(db: &Arc<Db>, entries: Vec<Entry>) -> Result<Outcome, DbError> {
+fn apply_all(db: &Arc<Db>, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Outcome, DbError> {
     let turn = db.turn();
     let mut memberships = Vec::new();
     let (outcome, new) = db.rows(|latest| {
@@ -212,7 +216,7 @@ fn apply_all(db: &Arc<Db>, entries: Vec<Entry>) -> Result<Outcome, DbError> {
             let (applied, changes) = match entry.payload {
                 EntryPayload::Blank => Default::default(),
                 EntryPayload::Normal(batch) => {
-                    run(&mut rows, entry.log_id.index, &batch, &mut outcome.quarantined)?
+                    run(&mut rows, entry.log_id.index, &batch, heard, &mut outcome.quarantined)?
                 }
                 EntryPayload::Membership(membership) => {
                     let after = StoredMembershipRecord::new(entry.log_id, &membership);
@@ -247,6 +251,7 @@ fn run(
     rows: &mut OpenRows<'_>,
     index: u64,
     batch: &Batch,
+    heard: Heard<'_>,
     quarantined: &mut Vec<Quarantined>,
 ) -> Result<(Applied, Vec<Change>), TxnError> {
     let mut applied = Applied::default();
@@ -258,7 +263,7 @@ fn run(
         };
         applied.replies.push(match ran {
             Ok((reply, changes)) => {
-                all.extend(changes);
+                all.extend(changes.into_iter().filter(|change| heard(&change.key)));
                 Ok(reply)
             }
             Err(reason) => {
