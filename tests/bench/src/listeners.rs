@@ -110,7 +110,8 @@ fn held_polls(node: &Server, count: usize) -> anyhow::Result<u64> {
         runtime.block_on(load::read_reply(&mut client, &mut buffer, None))?;
         clients.push(client);
     }
-    let before = resident_when_idle(node)?;
+    resident_when_idle(node)?;
+    let before = settled(node)?;
     clients.iter_mut().try_for_each(|client| runtime.block_on(client.write_all(poll(false).as_bytes())))?;
     let after = settled(node)?;
     runtime.block_on(load::fetch(node.address, &configs::publish("held", "new")))?;
@@ -129,7 +130,8 @@ fn grpc_listeners(node: &Server, count: usize) -> anyhow::Result<u64> {
         runtime.block_on(client.call(&payload::query("none")))?;
         clients.push(client);
     }
-    let (before, listen) = (resident_when_idle(node)?, payload::config_listen("held"));
+    resident_when_idle(node)?;
+    let (before, listen) = (settled(node)?, payload::config_listen("held"));
     clients.iter_mut().try_for_each(|client| runtime.block_on(client.call(&listen)))?;
     Ok(settled(node)?.saturating_sub(before))
 }

@@ -172,9 +172,15 @@ pub(crate) fn cpu_ns(process: impl std::fmt::Display) -> anyhow::Result<u64> {
 /// # Errors
 /// There is no such process.
 pub(crate) fn resident(process: impl std::fmt::Display) -> anyhow::Result<u64> {
+    memory(process, "VmRSS:")
+}
+
+fn memory(process: impl std::fmt::Display, name: &str) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    let kib: u64 = line.trim().trim_end_matches(" kB").parse().context("VmRSS is not a number")?;
+    let line =
+        status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name}"))?;
+    let kib: u64 =
+        line.trim().trim_end_matches(" kB").parse().with_context(|| format!("{name} no number"))?;
     Ok(kib * 1024)
 }
 
@@ -188,17 +194,19 @@ pub(crate) fn resident_when_idle(server: &Server) -> anyhow::Result<u64> {
     resident(server.id())
 }
 
-/// [`resident`], once it has stopped changing.
+/// [`resident`] without the pages of the program, once it has stopped changing. Those come by megabytes when code is first used,
+/// for one client as for thousands.
 ///
 /// # Errors
 /// There is no such process.
 pub(crate) fn settled(server: &Server) -> anyhow::Result<u64> {
     let ends = Instant::now() + PATIENCE;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    let (mut last, mut same) = (resident(server.id())?, 0);
+    let look = || memory(server.id(), "RssAnon:");
+    let (mut last, mut same) = (look()?, 0);
     while same < 2 && Instant::now() < ends {
         runtime.block_on(async { tokio::time::sleep(LOOK).await });
-        let now = resident(server.id())?;
+        let now = look()?;
         same = if now == last { same + 1 } else { 0 };
         last = now;
     }
