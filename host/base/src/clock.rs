@@ -65,7 +65,7 @@ impl Clock {
 
     /// The time that everything is judged by. Never goes back, and never jumps ahead.
     pub fn now(&self) -> Millis {
-        self.at(self.0.elapsed())
+        self.at(self.0.until(Instant::now()))
     }
 
     /// `now`, `elapsed` milliseconds after the start.
@@ -91,12 +91,16 @@ impl Clock {
 
     /// The date, in milliseconds since the Unix epoch, for what others read.
     pub fn date(&self) -> Millis {
-        let date = self.reading();
-        Millis(raise(&self.0.dated, date))
+        self.date_at(Instant::now())
     }
 
-    fn reading(&self) -> u64 {
-        let ran = self.0.began.saturating_add(self.0.elapsed());
+    /// The same for whoever has just looked at the time: that costs as much as finding a service.
+    pub fn date_at(&self, just_now: Instant) -> Millis {
+        Millis(raise(&self.0.dated, self.reading(just_now)))
+    }
+
+    fn reading(&self, at: Instant) -> u64 {
+        let ran = self.0.began.saturating_add(self.0.until(at));
         ran.saturating_add_signed(self.0.set.load(Ordering::Relaxed))
     }
 
@@ -127,7 +131,7 @@ impl Clock {
 
     fn follow(&self, machine: Millis) -> i64 {
         let signed = |millis: u64| i64::try_from(millis).unwrap_or(i64::MAX);
-        let apart = signed(machine.0).saturating_sub(signed(self.reading()));
+        let apart = signed(machine.0).saturating_sub(signed(self.reading(Instant::now())));
         let most = ADJUST_MOST.max(apart / PART);
         self.0.set.fetch_add(apart.clamp(-ADJUST_MOST, most), Ordering::Relaxed);
         apart
@@ -135,8 +139,8 @@ impl Clock {
 }
 
 impl Inner {
-    fn elapsed(&self) -> u64 {
-        u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
+    fn until(&self, at: Instant) -> u64 {
+        u64::try_from(at.saturating_duration_since(self.start).as_millis()).unwrap_or(u64::MAX)
     }
 }
 
@@ -177,8 +181,8 @@ mod tests {
         assert!(clock.now() < soon);
         assert!(clock.date_of(Millis(10_000)) >= Millis(10_049), "{:?}", clock.date_of(Millis(10_000)));
         assert!(clock.follow(Millis(5_000)) <= -5_050);
-        assert!(clock.reading() < shown.0 && clock.date() >= shown);
-        let apart = clock.follow(Millis(clock.reading() + 40));
+        assert!(clock.reading(Instant::now()) < shown.0 && clock.date() >= shown);
+        let apart = clock.follow(Millis(clock.reading(Instant::now()) + 40));
         assert!((1..=40).contains(&apart), "{apart}");
     }
 

@@ -138,21 +138,44 @@ impl Head<'_> {
 
     /// By hand and not through a struct: this is most of the work of answering a query.
     fn write_named(&self, name: &str, with_group: bool, out: &mut Vec<u8>) {
-        field(out, b"{\"name\":", name);
+        text(out, b"{\"name\":", name);
         if with_group {
-            field(out, b",\"groupName\":", self.service.group());
+            text(out, b",\"groupName\":", self.service.group());
         }
-        field(out, b",\"clusters\":", self.clusters);
+        text(out, b",\"clusters\":", self.clusters);
         field(out, b",\"cacheMillis\":", &self.cache_millis);
         field(out, b",\"lastRefTime\":", &self.last_ref_time);
         out.extend_from_slice(b",\"checksum\":\"\",\"allIPs\":false,\"allIps\":false");
         field(out, b",\"reachProtectionThreshold\":", &self.protected);
-        field(out, b",\"valid\":true,\"dom\":", self.service.as_grouped());
+        text(out, b",\"valid\":true,\"dom\":", self.service.as_grouped());
         out.extend_from_slice(b",\"hosts\":");
     }
 }
 
+/// The answer to a beat. By hand, as a head is: a struct has its names searched for what to escape each time.
+pub(crate) fn beat(interval: Millis, code: u32, is_light_enabled: bool) -> Vec<u8> {
+    let mut out = Vec::with_capacity(64);
+    field(&mut out, b"{\"clientBeatInterval\":", &interval);
+    field(&mut out, b",\"code\":", &code);
+    field(&mut out, b",\"lightBeatEnabled\":", &is_light_enabled);
+    out.push(b'}');
+    out
+}
+
+/// A [`field`] of text. Names hardly ever have something to escape, which is seen without a branch for each letter.
+#[inline(always)]
+fn text(out: &mut Vec<u8>, key: &[u8], value: &str) {
+    if value.bytes().fold(false, |found, byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
+        return field(out, key, value);
+    }
+    out.extend_from_slice(key);
+    out.push(b'"');
+    out.extend_from_slice(value.as_bytes());
+    out.push(b'"');
+}
+
 /// A key with everything before it, and its value.
+#[inline(always)] // a key of known length is copied without a call
 fn field<T: Serialize + ?Sized>(out: &mut Vec<u8>, key: &[u8], value: &T) {
     out.extend_from_slice(key);
     let start = out.len();
@@ -181,6 +204,15 @@ mod tests {
         head.write(true, &mut text);
         text.extend_from_slice(&hosts(&service, &[Arc::new(instance)], all_healthy));
         serde_json::from_slice(&text).unwrap()
+    }
+
+    #[test]
+    fn any_letter_of_a_name_is_written_as_the_library_writes_it() {
+        for name in ('\0'..'\u{100}').map(|letter| format!("a{letter}b")) {
+            let mut out = Vec::new();
+            text(&mut out, b"", &name);
+            assert_eq!(out, serde_json::to_vec(&name).unwrap());
+        }
     }
 
     #[test]

@@ -370,15 +370,9 @@ impl Listener for Subscriber {
         if (is_same(None) && tags.map(Some).all(is_same)) || !connection.may_hear_of(key) {
             return;
         }
-        let tenants: Vec<_> = self
-            .registered()
-            .get(key)
-            .iter()
-            .flat_map(|names| names.iter())
-            .map(|name| name.tenant.clone())
-            .collect();
-        for tenant in tenants {
-            let notice = Notice { key: key.clone(), tenant, tries: 1, clock: self.clock.clone() };
+        for name in self.registered().get(key).into_iter().flatten() {
+            let notice =
+                Notice { key: key.clone(), tenant: name.tenant.clone(), tries: 1, clock: self.clock.clone() };
             connection.ask(self.clock.now(), Arc::new(notice));
         }
     }

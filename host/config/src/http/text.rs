@@ -19,12 +19,14 @@ pub(super) const VIPSERVER_TAG: HeaderName = HeaderName::from_static("vipserver-
 pub(super) const MISSING: &str = "config data not exist";
 
 /// What a browser is told (C-028). Source: Nacos `FileTypeEnum`.
-fn media_type(kind: Kind) -> &'static str {
+fn media_type(kind: Kind) -> HeaderValue {
     match kind {
-        Kind::Json => "application/json;charset=UTF-8",
-        Kind::Xml => "application/xml;charset=UTF-8",
-        Kind::Html => "text/html;charset=UTF-8",
-        Kind::Text | Kind::Properties | Kind::Yaml | Kind::Toml | Kind::Unset => "text/plain;charset=UTF-8",
+        Kind::Json => const { HeaderValue::from_static("application/json;charset=UTF-8") },
+        Kind::Xml => const { HeaderValue::from_static("application/xml;charset=UTF-8") },
+        Kind::Html => const { HeaderValue::from_static("text/html;charset=UTF-8") },
+        Kind::Text | Kind::Properties | Kind::Yaml | Kind::Toml | Kind::Unset => {
+            const { HeaderValue::from_static("text/plain;charset=UTF-8") }
+        }
     }
 }
 
@@ -55,7 +57,7 @@ pub(super) fn bare(found: &Found) -> Reply {
     // as many as there are, in one allocation
     headers.reserve(12);
     let kind = found.version().map(|version| version.kind).unwrap_or_default();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(media_type(kind)));
+    headers.insert(CONTENT_TYPE, media_type(kind));
     describe(headers, found);
     reply
 }

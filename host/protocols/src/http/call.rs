@@ -11,6 +11,7 @@ use muster_core::access::{Action, Place, Right, Who};
 use muster_core::targets::Targets;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
+use tokio::time::Instant;
 
 // Names that are asked for with every request: as text each would be parsed every time.
 const CLIENT_VERSION: HeaderName = HeaderName::from_static("client-version");
@@ -41,6 +42,8 @@ pub struct Asked<'a> {
     pub right: Right,
     /// generation of the API that was called
     pub version: Version,
+    /// when its head was read
+    pub began: Instant,
 }
 
 /// A request, and the state of the routes that it was made to.

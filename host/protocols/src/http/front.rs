@@ -95,6 +95,7 @@ struct Heard<'a> {
     head: &'a Parts,
     /// behind the context path
     path: &'a str,
+    began: Instant,
 }
 
 impl Front {
@@ -113,7 +114,7 @@ impl Front {
         let path = inside.unwrap_or(head.uri.path());
         let (answers, reply) = match found {
             Found::Route(route) => {
-                let heard = Heard { route, peer, head: &head, path };
+                let heard = Heard { route, peer, head: &head, path, began };
                 let reply = refusal.or_else(|| self.refusal(heard));
                 let reply = reply.or_else(|| if body.is_end_stream() { self.at_once(heard) } else { None });
                 let Some(reply) = reply else {
@@ -149,7 +150,7 @@ impl Front {
         let handled = Box::pin(async move {
             let Waiting { route, peer, head, body, .. } = *waiting;
             let path = self.inside(&head).unwrap_or(head.uri.path());
-            let heard = Heard { route: &route, peer, head: &head, path };
+            let heard = Heard { route: &route, peer, head: &head, path, began };
             let handled = match read(&head, body, self.settings.limits).await {
                 Ok(body) => self.run(heard, &body).await,
                 Err(error) => Err(error),
@@ -225,13 +226,13 @@ impl Front {
 
     fn asked<'a>(
         &'a self,
-        Heard { route, peer, head, path }: Heard<'a>,
+        Heard { route, peer, head, path, began }: Heard<'a>,
         (params, body, file): (Params<'a>, &'a [u8], Option<Bytes>),
         who: Who,
     ) -> Asked<'a> {
         let (proxies, router) = (&self.settings.proxies, &self.router);
         let (version, right) = (route.family.version, route.right);
-        Asked { proxies, router, head, path, params, body, file, peer, who, right, version }
+        Asked { proxies, router, head, path, params, body, file, peer, who, right, version, began }
     }
 
     /// The answer, which is recorded where people change something.

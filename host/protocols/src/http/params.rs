@@ -2,6 +2,7 @@
 
 use super::error::ApiError;
 use memchr::{memchr_iter, memchr2};
+use muster_core::ids::trimmed;
 use std::borrow::Cow;
 use std::str::FromStr;
 
@@ -51,6 +52,7 @@ impl<'a> Params<'a> {
     ///
     /// # Errors
     /// As [`check_charset`].
+    #[inline]
     pub fn check_charset(&self, charset: Option<&str>) -> Result<(), ApiError> {
         if charset.is_none() {
             return Ok(());
@@ -106,6 +108,7 @@ impl<'a> Params<'a> {
     ///
     /// # Errors
     /// [`ApiError::not_a_number`].
+    #[inline]
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
         self.get(name).map(|text| parse(text)).transpose()
     }
@@ -142,14 +145,6 @@ pub fn check_charset(name: &str, value: &str, charset: Option<&str>) -> Result<(
     }
 }
 
-/// Hardly any value has blanks around it, and two bytes tell that.
-fn trimmed(text: &str) -> &str {
-    match text.as_bytes() {
-        [first, .., last] if first.is_ascii_graphic() && last.is_ascii_graphic() => text,
-        _ => text.trim(),
-    }
-}
-
 fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Result<(), ApiError> {
     // One search passes over all pairs that have nothing encoded, which are most.
     let next_encoded = |from: usize| memchr2(b'%', b'+', &text.as_bytes()[from..]).map(|at| from + at);
@@ -162,8 +157,10 @@ fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Re
         }
         let (name, value) = cut(piece, b'=');
         let (name, value) = if encoded.is_some_and(|at| at < end) {
+            let is_in_name = encoded.is_some_and(|at| at < end - value.len());
             encoded = next_encoded(end);
-            let name = decode(name).ok_or_else(|| ApiError::not_utf8(name))?;
+            let name =
+                if is_in_name { decode(name).ok_or_else(|| ApiError::not_utf8(name))? } else { name.into() };
             let value = decode(value).ok_or_else(|| ApiError::not_utf8(&name))?;
             (name, value)
         } else {
@@ -191,15 +188,29 @@ fn not_utf8(text: &[u8]) -> ApiError {
     ApiError::not_utf8(&String::from_utf8_lossy(name))
 }
 
-/// Text that holds nothing encoded, which is most of it, is taken as it is. None for what is not UTF-8 once it is decoded.
+/// None for what is not UTF-8 once it is decoded. Copies what lies between two encoded bytes as a whole, where the library goes
+/// letter by letter: every grouped name has two, and a configuration is a hundred thousand letters.
 fn decode(text: &str) -> Option<Cow<'_, str>> {
-    if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
-        return Some(Cow::Borrowed(text));
+    let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
+    let (mut rest, mut decoded) = (text.as_bytes(), Vec::with_capacity(text.len()));
+    while let Some((first, after)) = rest.split_first() {
+        let length = match (first, after) {
+            (b'+', _) => {
+                decoded.push(b' ');
+                1
+            }
+            (b'%', [high, low, ..]) if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {
+                decoded.push(digit(high)? << 4 | digit(low)?);
+                3
+            }
+            _ => {
+                let plain = 1 + memchr2(b'%', b'+', after).unwrap_or(after.len());
+                decoded.extend_from_slice(&rest[..plain]);
+                plain
+            }
+        };
+        rest = &rest[length..];
     }
-    // before anything is decoded: an encoded plus is one
-    let spaced = if text.contains('+') { Cow::Owned(text.replace('+', " ")) } else { Cow::Borrowed(text) };
-    let mut decoded = Vec::with_capacity(text.len());
-    decoded.extend(percent_encoding::percent_decode_str(&spaced));
     String::from_utf8(decoded).ok().map(Cow::Owned)
 }
 
@@ -255,7 +266,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_query_is_read_as_a_browser_would(text in "([a=&+ \u{e9}]|%2B|%26|%C3%A9|%z){0,60}") {
+        fn any_query_is_read_as_a_browser_would(text in "([a=&+ \u{e9}]|%2B|%26|%C3%A9|%c3%a9|%25|%z|%2z){0,60}(%|%2)?") {
             let wanted: Vec<_> = form_urlencoded::parse(text.as_bytes()).collect();
             let params = Params::parse(Some(&text), b"").unwrap();
             assert!(params.pairs().eq(wanted.iter().map(|(name, value)| (&**name, value.trim()))));

@@ -10,7 +10,7 @@ use http_body::{Frame, SizeHint};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 /// An answered request.
 pub type Reply = Response<Body>;
@@ -24,24 +24,28 @@ const JSON_LINES: HeaderValue = HeaderValue::from_static("application/x-ndjson")
 /// less than the allocation of a large buffer.
 const CONTIGUOUS: usize = 1024;
 
-/// A body in up to three pieces, so that a long cached list goes out behind a fresh head without being copied; or one that
-/// is made while it is sent.
+/// What a reply says. Boxed: a reply is moved a dozen times on its way, and so it is short enough for that to take no call.
 #[derive(Debug, Default)]
-pub struct Body {
-    pieces: [Bytes; 3],
-    stream: Option<Box<Stream>>,
+pub struct Body(Option<Box<Content>>);
+
+#[derive(Debug)]
+enum Content {
+    /// up to three, so that a long cached list goes out behind a fresh head without being copied
+    Pieces([Bytes; 3]),
+    /// made while it is sent
+    Stream(Stream),
 }
 
 impl Body {
     /// A body of one piece.
     pub fn of(bytes: impl Into<Bytes>) -> Self {
-        Self { pieces: [bytes.into(), Bytes::new(), Bytes::new()], stream: None }
+        Self(Some(Box::new(Content::Pieces([bytes.into(), Bytes::new(), Bytes::new()]))))
     }
 
     /// `head`, `middle` and `tail`, in one piece when they are short.
     pub fn parts(mut head: Vec<u8>, middle: Bytes, tail: &'static [u8]) -> Self {
         if head.len() + middle.len() > CONTIGUOUS {
-            return Self { pieces: [head.into(), middle, Bytes::from_static(tail)], stream: None };
+            return Self(Some(Box::new(Content::Pieces([head.into(), middle, Bytes::from_static(tail)]))));
         }
         head.reserve_exact(middle.len() + tail.len());
         head.extend_from_slice(&middle);
@@ -51,13 +55,22 @@ impl Body {
 
     /// A body that is made while it is sent.
     pub(super) fn streamed(stream: Stream) -> Self {
-        Self { pieces: Default::default(), stream: Some(Box::new(stream)) }
+        Self(Some(Box::new(Content::Stream(stream))))
     }
 
-    /// Keeps `open` until the body was sent; drops it now when the body is there as a whole.
-    pub(super) fn keep(&mut self, open: impl Send + 'static) {
-        if let Some(stream) = &mut self.stream {
-            stream.keep(open);
+    /// Keeps what `open` answers until the body was sent; does not ask when the body is there as a whole.
+    pub(super) fn keep<T: Send + 'static>(&mut self, open: impl FnOnce() -> T) {
+        if let Some(Content::Stream(stream)) = self.0.as_deref_mut() {
+            stream.keep(open());
+        }
+    }
+
+    /// Bytes that are not sent yet, where that is known.
+    fn left(&self) -> Option<u64> {
+        match self.0.as_deref() {
+            Some(Content::Pieces(pieces)) => Some(pieces.iter().map(|piece| piece.len() as u64).sum()),
+            Some(Content::Stream(_)) => None,
+            None => Some(0),
         }
     }
 }
@@ -70,22 +83,22 @@ impl http_body::Body for Body {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if let Some(stream) = &mut self.stream {
-            return stream.poll_next(context).map(|next| next.map(|piece| Ok(Frame::data(piece))));
-        }
-        let next = self.pieces.iter_mut().find(|piece| !piece.is_empty());
-        Poll::Ready(next.map(|piece| Ok(Frame::data(std::mem::take(piece)))))
+        let next = match self.0.as_deref_mut() {
+            Some(Content::Pieces(pieces)) => {
+                pieces.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take)
+            }
+            Some(Content::Stream(stream)) => ready!(stream.poll_next(context)),
+            None => None,
+        };
+        Poll::Ready(next.map(|piece| Ok(Frame::data(piece))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.stream.is_none() && self.pieces.iter().all(Bytes::is_empty)
+        self.left() == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        if self.stream.is_some() {
-            return SizeHint::default();
-        }
-        SizeHint::with_exact(self.pieces.iter().map(|piece| piece.len() as u64).sum())
+        self.left().map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }
 

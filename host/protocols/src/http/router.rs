@@ -8,6 +8,7 @@ use http::{Method, StatusCode};
 use muster_base::tally::{Tallied, Tally};
 use muster_core::access::{Action, Right, Thing};
 use std::collections::HashMap;
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -250,9 +251,11 @@ impl Table {
         self.0.sort_by(|a, b| a.path.cmp(&b.path));
         let routes: Vec<_> = self.0.into_iter().map(Arc::new).collect();
         let beginnings = routes.iter().filter(|route| route.path.ends_with("/*")).cloned().collect();
-        // backwards: the first of each path stays
-        let first = routes.iter().enumerate().rev().map(|(at, route)| (route.path.clone(), at)).collect();
-        Router { routes, first, beginnings, unmatched: Answers::default() }
+        let mut by_path = HashMap::default();
+        for (at, route) in routes.iter().enumerate() {
+            by_path.entry(route.path.clone()).or_insert(at..at).end += 1;
+        }
+        Router { routes, by_path, beginnings, unmatched: Answers::default() }
     }
 }
 
@@ -310,8 +313,8 @@ impl<S: Send + Sync + 'static> Routes<'_, S> {
 /// The finished table, sorted by path.
 pub struct Router {
     routes: Vec<Arc<Route>>,
-    /// where those of a path begin
-    first: HashMap<String, usize>,
+    /// where those of a path are; no client adds one, so the quickest hash will do
+    by_path: HashMap<String, Range<usize>, foldhash::fast::FixedState>,
     /// those that are found by the beginning of a path
     beginnings: Vec<Arc<Route>>,
     /// requests that no route took
@@ -350,8 +353,8 @@ impl Router {
 
     fn find_exact(&self, method: &Method, path: &str) -> Found<'_> {
         let path = path.strip_suffix('/').unwrap_or(path);
-        let Some(first) = self.first.get(path) else { return Found::Nothing };
-        let mut same = self.routes[*first..].iter().take_while(|route| route.path == path).peekable();
+        let Some(places) = self.by_path.get(path) else { return Found::Nothing };
+        let mut same = self.routes[places.clone()].iter().peekable();
         let Some(first) = same.peek() else { return Found::Nothing };
         let family = first.family;
         same.find(|route| route.methods.has(method)).map_or(Found::OtherMethod(family), Found::Route)

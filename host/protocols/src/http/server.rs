@@ -4,14 +4,13 @@ use super::front::Front;
 use super::reply::Reply;
 use super::staged::Staged;
 use crate::tls::{CurrentTls, Opened};
-use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, Either, Ready, ready};
-use futures_util::stream::FuturesUnordered;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use muster_base::bell::seldom;
 use muster_base::tasks::TaskResult;
 use std::convert::Infallible;
 use std::io;
@@ -123,15 +122,23 @@ async fn accept(listener: &TcpListener, permits: &Arc<Semaphore>) -> io::Result<
 #[derive(Default)]
 struct Activity {
     began: AtomicU64,
-    answered: AtomicU64,
+    /// how many are [`Open`]; most are answered at once, and never are
+    open: AtomicU64,
 }
 
 /// A request that is not answered, or whose answer is still being made.
 struct Open(Arc<Activity>);
 
+impl Open {
+    fn new(activity: &Arc<Activity>) -> Self {
+        activity.open.fetch_add(1, Ordering::Relaxed);
+        Self(activity.clone())
+    }
+}
+
 impl Drop for Open {
     fn drop(&mut self) {
-        self.0.answered.fetch_add(1, Ordering::Relaxed);
+        self.0.open.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -153,7 +160,7 @@ async fn quiet(activity: Arc<Activity>, stop: CancellationToken, patience: Patie
             () = tokio::time::sleep(period) => {}
         }
         let began = activity.began.load(Ordering::Relaxed);
-        let open = began != activity.answered.load(Ordering::Relaxed);
+        let open = activity.open.load(Ordering::Relaxed) > 0;
         if before == Some(began) && !open {
             return;
         }
@@ -175,16 +182,18 @@ fn respond(
     request: Request<Incoming>,
 ) -> Responding {
     activity.began.fetch_add(1, Ordering::Relaxed);
-    let open = Open(activity.clone());
-    let sent = |mut reply: Reply, open: Open| {
-        reply.body_mut().keep(open);
-        Ok(reply)
-    };
     match shared.0.answer(peer, request) {
-        Ok(reply) => Either::Left(ready(sent(reply, open))),
+        Ok(mut reply) => {
+            reply.body_mut().keep(|| Open::new(activity));
+            Either::Left(ready(Ok(reply)))
+        }
         Err(waiting) => {
-            let shared = shared.clone();
-            Either::Right(Box::pin(async move { sent(shared.0.finish(waiting).await, open) }))
+            let (shared, open) = (shared.clone(), Open::new(activity));
+            Either::Right(Box::pin(async move {
+                let mut reply = shared.0.finish(waiting).await;
+                reply.body_mut().keep(|| open);
+                Ok(reply)
+            }))
         }
     }
 }
@@ -225,12 +234,11 @@ where
     let service = service_fn(move |request| respond(&own, &seen, peer, request));
     let (socket, turn) = Staged::new(io);
     let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(socket), service));
-    // In a set of its own, so that it is looked at only when it has something to say, not with every request.
-    let mut ends: FuturesUnordered<_> = std::iter::once(quiet(activity, stop, patience)).collect();
+    let ends = std::pin::pin!(quiet(activity, stop, patience));
     let served = tokio::select! {
         biased;
         served = turn.drive(serving.as_mut()) => served,
-        Some(()) = ends.next() => {
+        () = seldom(ends) => {
             serving.as_mut().graceful_shutdown();
             // Long enough for a reply that is on its way; a head that never ends is cut off here.
             tokio::time::timeout(limits.grace, turn.drive(serving)).await.unwrap_or(Ok(()))
@@ -252,9 +260,10 @@ mod tests {
     async fn a_connection_is_quiet_once_nothing_is_open_and_nothing_begins() {
         let activity = Arc::new(Activity::default());
         activity.began.fetch_add(1, Ordering::Relaxed);
+        let request = Open::new(&activity);
         let open = quiet(activity.clone(), CancellationToken::new(), PATIENCE);
         assert!(tokio::time::timeout(SOON * 20, open).await.is_err(), "a request is open");
-        activity.answered.fetch_add(1, Ordering::Relaxed);
+        drop(request);
         let answered = quiet(activity.clone(), CancellationToken::new(), PATIENCE);
         assert!(tokio::time::timeout(Duration::from_secs(10), answered).await.is_ok());
     }
@@ -264,7 +273,7 @@ mod tests {
         let patience = Patience { head: SOON, idle: Duration::from_secs(3600) };
         let first = quiet(Arc::default(), CancellationToken::new(), patience);
         assert!(tokio::time::timeout(Duration::from_secs(10), first).await.is_ok());
-        let later = Activity { began: 1.into(), answered: 1.into() };
+        let later = Activity { began: 1.into(), open: 0.into() };
         let later = quiet(Arc::new(later), CancellationToken::new(), patience);
         assert!(tokio::time::timeout(SOON * 20, later).await.is_err());
     }

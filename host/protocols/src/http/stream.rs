@@ -98,7 +98,7 @@ mod tests {
         });
         let mut reply = reply::json_lines(stream);
         let open = Arc::new(());
-        reply.body_mut().keep(Arc::clone(&open));
+        reply.body_mut().keep(|| Arc::clone(&open));
         assert_eq!(Arc::strong_count(&open), 2);
         let Ok(read) = reply.into_body().collect().await;
         assert!(read.to_bytes() == written);

@@ -30,11 +30,11 @@ fn at_least(version: &str, least: &str) -> bool {
 }
 
 fn numbers(version: &str) -> impl Iterator<Item = u32> + '_ {
-    let number = |part: &str| {
-        let digits = part.find(|c: char| !c.is_ascii_digit()).map_or(part, |end| &part[..end]);
-        digits.parse().unwrap_or(0)
+    let number = |part: &[u8]| {
+        let mut digits = part.iter().map_while(|byte| char::from(*byte).to_digit(10));
+        digits.try_fold(0, |number: u32, digit| number.checked_mul(10)?.checked_add(digit)).unwrap_or(0)
     };
-    version.split('.').map(number).chain(std::iter::repeat(0)).take(4)
+    version.as_bytes().split(|byte| *byte == b'.').map(number).chain(std::iter::repeat(0)).take(4)
 }
 
 #[cfg(test)]

@@ -116,23 +116,23 @@ fn detail(call: &Call<'_>) -> Outcome {
 
 fn list_at_once(call: &Call<'_>) -> Option<Outcome> {
     let list = instance::list_at_once(call, &LIST).transpose()?;
-    Some(list.map(|list| reply::json_body(list.body(call, reply::DATA, b"}"))))
+    Some(list.map(|list| reply::json_body(list.body(reply::DATA, b"}"))))
 }
 
 async fn list(call: &Call<'_>) -> Outcome {
     let list = instance::list(call, &LIST).await?;
-    Ok(reply::json_body(list.body(call, reply::DATA, b"}")))
+    Ok(reply::json_body(list.body(reply::DATA, b"}")))
 }
 
 /// Not enveloped (N157).
 async fn beat(call: &Call<'_>) -> Outcome {
     let answer = instance::beat(call, forms::service_grouped(call)?).await?;
-    beat_reply(call, answer)
+    Ok(beat_reply(call, answer))
 }
 
 fn beat_at_once(call: &Call<'_>) -> Option<Outcome> {
     let answer = instance::beat_at_once(call, forms::service_grouped(call))?;
-    Some(answer.and_then(|answer| beat_reply(call, answer)))
+    Some(answer.map(|answer| beat_reply(call, answer)))
 }
 
 pub(super) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Outcome {

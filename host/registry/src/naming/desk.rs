@@ -35,6 +35,8 @@ pub(super) struct State {
     pub(super) committed: mpsc::Receiver<Committed>,
     /// how long the loop sleeps
     pub(super) until: Option<Millis>,
+    /// when the rules were last told the date: once in a millisecond is enough
+    pub(super) dated: Option<Millis>,
 }
 
 impl State {
@@ -52,7 +54,9 @@ impl State {
             self.apply(committed);
         }
         let now = self.clock.now();
-        self.naming.set_date(now, self.clock.date());
+        if self.dated.replace(now) != Some(now) {
+            self.naming.set_date(now, self.clock.date());
+        }
         work(&mut self.naming, now);
         // Also in a node that is never idle.
         if self.naming.next_deadline().is_some_and(|due| due <= now) {

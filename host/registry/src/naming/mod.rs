@@ -66,7 +66,8 @@ pub async fn start(
     // housekeeping has no time of its own before the first one
     naming.tick(now);
     let Inbox { requests, committed, desk } = inbox;
-    let mut state = State { naming, clock: clock.clone(), executors, requests, committed, until: None };
+    let mut state =
+        State { naming, clock: clock.clone(), executors, requests, committed, until: None, dated: None };
     state.turn(|_, _| ());
     tasks.spawn("naming", |stop| async move {
         desk.open(state)?;

@@ -12,6 +12,7 @@ use crate::http::reply::Body;
 use crate::wire;
 use arcstr::ArcStr;
 use bytes::Bytes;
+use muster_core::Millis;
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::instance::{Instance, Overlay};
 use muster_core::naming::{Beat, BeatReply, ServiceSnapshot, Subscription};
@@ -131,6 +132,7 @@ pub(crate) struct List<'a> {
     cache_millis: u64,
     hosts: Bytes,
     protected: bool,
+    date: Millis,
 }
 
 /// Makes what follows miss nothing where the caller asked for that: `consistency=strong`. Without it a node answers
@@ -159,6 +161,7 @@ struct Asked<'a> {
     cache_millis: u64,
 }
 
+#[inline(always)] // see `Params::raw`
 fn asked<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Asked<'a>, ApiError> {
     let port = call.params.number(names.port)?.filter(|port| *port > 0);
     let switches = call.app.naming.switches();
@@ -175,6 +178,7 @@ fn asked<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Asked<'a>, ApiErr
 ///
 /// # Errors
 /// Bad parameters.
+#[inline(always)] // see `Params::raw`
 pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Option<List<'a>>, ApiError> {
     if call.params.get("consistency").is_some() {
         return Ok(None);
@@ -188,7 +192,8 @@ pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result
         return Ok(None);
     }
     let hosts = call.app.lists.unfiltered(&service, clusters, healthy_only);
-    Ok(hosts.map(|(hosts, protected)| List { service, clusters, cache_millis, hosts, protected }))
+    let date = call.app.clock.date_at(call.began);
+    Ok(hosts.map(|(hosts, protected)| List { service, clusters, cache_millis, hosts, protected, date }))
 }
 
 /// Answers a list query as whoever asks gets it, and remembers a subscriber that can hear UDP.
@@ -208,7 +213,7 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
     let peer = call.peer.ip().to_string();
     let (hosts, protected) =
         call.app.lists.hosts(&service, clusters, healthy_only, &who(call, ip, &peer)).await;
-    Ok(List { service, clusters, cache_millis, hosts, protected })
+    Ok(List { service, clusters, cache_millis, hosts, protected, date: call.app.clock.date() })
 }
 
 fn who<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> Who<'a> {
@@ -256,14 +261,14 @@ fn subscription(
 
 impl List<'_> {
     /// The list as ServiceInfo between `before` and `after`.
-    pub(crate) fn body(self, call: &Call<'_>, before: &[u8], after: &'static [u8]) -> Body {
+    pub(crate) fn body(self, before: &[u8], after: &'static [u8]) -> Body {
         let mut text = Vec::with_capacity(512);
         text.extend_from_slice(before);
         let head = wire::Head {
             service: &self.service,
             clusters: self.clusters,
             cache_millis: self.cache_millis,
-            last_ref_time: call.app.clock.date(),
+            last_ref_time: self.date,
             protected: self.protected,
         };
         head.write(true, &mut text);

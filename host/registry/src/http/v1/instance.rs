@@ -8,9 +8,9 @@ use crate::http::ops::instance::{self as ops, BatchEdit, ListParams};
 use crate::http::reply;
 use crate::http::router::{ANY, DELETE, GET, Outcome, PATCH, POST, PUT, Run, Table};
 use crate::http::views::InstanceDetail;
+use crate::wire;
 use muster_core::naming::BeatReply;
 use muster_protocols::{later, soon};
-use serde::Serialize;
 
 const LIST: ListParams = ListParams { clusters: "clusters", port: "udpPort", ip: "clientIP" };
 
@@ -62,40 +62,29 @@ fn detail(call: &Call<'_>) -> Outcome {
 
 fn list_at_once(call: &Call<'_>) -> Option<Outcome> {
     let list = ops::list_at_once(call, &LIST).transpose()?;
-    Some(list.map(|list| reply::json_body(list.body(call, b"", b""))))
+    Some(list.map(|list| reply::json_body(list.body(b"", b""))))
 }
 
 async fn list(call: &Call<'_>) -> Outcome {
     let list = ops::list(call, &LIST).await?;
-    Ok(reply::json_body(list.body(call, b"", b"")))
+    Ok(reply::json_body(list.body(b"", b"")))
 }
 
 async fn beat(call: &Call<'_>) -> Outcome {
     let answer = ops::beat(call, forms::service(call)?).await?;
-    beat_reply(call, answer)
+    Ok(beat_reply(call, answer))
 }
 
 fn beat_at_once(call: &Call<'_>) -> Option<Outcome> {
     let answer = ops::beat_at_once(call, forms::service(call))?;
-    Some(answer.and_then(|answer| beat_reply(call, answer)))
+    Some(answer.map(|answer| beat_reply(call, answer)))
 }
 
 /// The answer to a beat, always under HTTP status 200. v1 and v2 share it.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct BeatAnswer {
-    client_beat_interval: u64,
-    code: u32,
-    light_beat_enabled: bool,
-}
-
-/// See [`BeatAnswer`].
-pub(in crate::http) fn beat_reply(call: &Call<'_>, answer: BeatReply) -> Outcome {
-    reply::json(&BeatAnswer {
-        client_beat_interval: answer.interval.0,
-        code: if answer.known { codes::beat::OK } else { codes::beat::RESOURCE_NOT_FOUND },
-        light_beat_enabled: call.app.naming.switches().light_beat_enabled,
-    })
+pub(in crate::http) fn beat_reply(call: &Call<'_>, answer: BeatReply) -> reply::Reply {
+    let code = if answer.known { codes::beat::OK } else { codes::beat::RESOURCE_NOT_FOUND };
+    let json = wire::beat(answer.interval, code, call.app.naming.switches().light_beat_enabled);
+    reply::json_body(reply::Body::of(json))
 }
 
 async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Outcome {
