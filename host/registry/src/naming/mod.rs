@@ -59,12 +59,13 @@ pub async fn start(
     inbox: Inbox,
     executors: Executors,
 ) -> Result<(), OpenError> {
-    let now = clock.now();
     while let Some(portion) = rows.next().await? {
+        // First checks count from here: a million rows take seconds, and what is due by then is done before the node is ready.
+        let now = clock.now();
         portion.into_iter().for_each(|change| naming.committed(now, change));
     }
     // housekeeping has no time of its own before the first one
-    naming.tick(now);
+    naming.tick(clock.now());
     let Inbox { requests, committed, desk } = inbox;
     let mut state =
         State { naming, clock: clock.clone(), executors, requests, committed, until: None, dated: None };
