@@ -159,14 +159,6 @@ impl CpuTime {
     }
 }
 
-/// CPU time that all threads of a process have used so far, in nanoseconds. `self` for this one.
-///
-/// # Errors
-/// As [`CpuTime::of`].
-pub(crate) fn cpu_ns(process: impl std::fmt::Display) -> anyhow::Result<u64> {
-    Ok(CpuTime::of(process)?.0.values().sum())
-}
-
 /// Resident memory of a process, in bytes. `self` for this one.
 ///
 /// # Errors
@@ -251,13 +243,13 @@ mod tests {
 
     #[test]
     fn the_kernel_tells_what_this_process_used() {
-        let before = cpu_ns("self").unwrap();
+        let before = CpuTime::of("self").unwrap();
         let mut sum = 0u64;
-        while cpu_ns("self").unwrap() == before {
+        while CpuTime::of("self").unwrap().since(&before) == 0 {
             sum = std::hint::black_box(sum.wrapping_add(1));
         }
         assert!(resident("self").unwrap() > 100_000);
-        assert!(cpu_ns(u32::MAX).is_err());
+        assert!(CpuTime::of(u32::MAX).is_err());
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use crate::Context;
 use crate::node::address;
-use crate::process::cpu_ns;
+use crate::process::CpuTime;
 use crate::report::Goal;
 use crate::stats::median;
 use arc_swap::ArcSwap;
@@ -126,9 +126,9 @@ impl Node {
     async fn window(&self, time: Duration) -> anyhow::Result<Window> {
         let lateness = || self.naming.step(|naming, _| naming.counters().lateness);
         let before = lateness().await?;
-        let (began, cpu) = (Instant::now(), cpu_ns("self")?);
+        let (began, cpu) = (Instant::now(), CpuTime::of("self")?);
         sleep(time).await;
-        let (took, used) = (began.elapsed().as_secs_f64(), cpu_ns("self")? - cpu);
+        let (took, used) = (began.elapsed().as_secs_f64(), CpuTime::of("self")?.since(&cpu));
         let counts = since(&before, &lateness().await?);
         let total: u64 = counts.iter().sum();
         #[allow(clippy::cast_precision_loss, reason = "counts and nanoseconds of seconds are below 2^52")]

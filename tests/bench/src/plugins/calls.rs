@@ -2,7 +2,7 @@
 
 use super::{NAME, check_of, empty};
 use crate::Context;
-use crate::process::cpu_ns;
+use crate::process::CpuTime;
 use crate::report::Goal;
 use crate::stats::{Round, median};
 use anyhow::Context as _;
@@ -55,12 +55,12 @@ pub(crate) async fn run(context: &mut Context, host: &PluginHost) -> anyhow::Res
 /// Makes `count` calls, one after the other.
 async fn calls(plugin: HealthCheck, count: u32, here: bool) -> anyhow::Result<Round> {
     let call = check_of(([127, 0, 0, 1], 1).into(), Duration::from_millis(500));
-    let (began, before) = (Instant::now(), cpu_ns("self")?);
+    let (began, before) = (Instant::now(), CpuTime::of("self")?);
     for _ in 0..count {
         let call = call.clone();
         let run = if here { plugin.check_here(call).await } else { plugin.check(call).await };
         anyhow::ensure!(run.result?.outcome == Outcome::Passed, "the empty plugin did not pass");
     }
-    let cpu = cpu_ns("self")? - before;
+    let cpu = CpuTime::of("self")?.since(&before);
     Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), cpu))
 }

@@ -3,7 +3,7 @@
 use super::{NAME, bundled};
 use crate::Context;
 use crate::node::address;
-use crate::process::cpu_ns;
+use crate::process::CpuTime;
 use crate::report::Goal;
 use crate::stats::{Paired, Round, median};
 use muster_core::health::Scope;
@@ -102,22 +102,22 @@ async fn for_each(host: &PluginHost, plugin: &str, count: u32) -> anyhow::Result
         instances: instances.into(),
     });
     let addresses: Vec<_> = (0..count as usize).map(address).collect();
-    let before = cpu_ns("self")?;
+    let before = CpuTime::of("self")?;
     for some in addresses.chunks(TOGETHER) {
         let who: Vec<_> = some.iter().map(|ip| ("", Who { ip, app: "", agent: "" })).collect();
         let narrowed = lists.which(&snapshot, &who).await;
         anyhow::ensure!(narrowed.iter().all(Option::is_some), "{plugin} left a list as it was");
     }
-    Ok((cpu_ns("self")? - before) as f64 / f64::from(count) / 1_000.0)
+    Ok(CpuTime::of("self")?.since(&before) as f64 / f64::from(count) / 1_000.0)
 }
 
 /// `count` native loops.
 fn loops(list: &List, count: u32) -> anyhow::Result<Round> {
-    let (began, before) = (Instant::now(), cpu_ns("self")?);
+    let (began, before) = (Instant::now(), CpuTime::of("self")?);
     for _ in 0..count {
         black_box(near(black_box(&list.instances), black_box("az-2")));
     }
-    let cpu = cpu_ns("self")? - before;
+    let cpu = CpuTime::of("self")?.since(&before);
     Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), cpu))
 }
 
@@ -153,12 +153,12 @@ async fn calls<F: Future<Output = Answer>>(
         deadline: Duration::from_millis(200),
     };
     let expected = near(&list.instances, "az-2").map_or(Selection::All, Selection::Only);
-    let (began, before) = (Instant::now(), cpu_ns("self")?);
+    let (began, before) = (Instant::now(), CpuTime::of("self")?);
     for _ in 0..count {
         let (selection, _) = ask(call.clone()).await?;
         anyhow::ensure!(selection == expected, "the plugin chose other instances than the loop");
     }
-    let cpu = cpu_ns("self")? - before;
+    let cpu = CpuTime::of("self")?.since(&before);
     Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), cpu))
 }
 

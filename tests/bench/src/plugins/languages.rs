@@ -4,7 +4,7 @@
 
 use super::listener::{DEADLINE, calls, listen};
 use crate::Context;
-use crate::process::{Server, build_folder, cpu_ns};
+use crate::process::{CpuTime, Server, build_folder};
 use crate::report::Goal;
 use crate::stats::{Round, median};
 use anyhow::Context as _;
@@ -167,22 +167,22 @@ fn add(
 
 /// Checks one after the other, on the guests' threads.
 async fn checks(plugin: HealthCheck, calls: Vec<CheckCall>, count: u32) -> anyhow::Result<Round> {
-    let (began, before) = (Instant::now(), cpu_ns("self")?);
+    let (began, before) = (Instant::now(), CpuTime::of("self")?);
     for call in calls.iter().cycle().take(count as usize) {
         let verdict = plugin.check_here(call.clone()).await.result?;
         anyhow::ensure!(verdict.outcome == Outcome::Passed, "{}: {}", verdict.code, verdict.message);
     }
-    Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), cpu_ns("self")? - before))
+    Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), CpuTime::of("self")?.since(&before)))
 }
 
 /// The same in Rust without a plugin: a line there, a line back, the end of the connection.
 async fn native(calls: Vec<CheckCall>, count: u32) -> anyhow::Result<Round> {
-    let (began, before) = (Instant::now(), cpu_ns("self")?);
+    let (began, before) = (Instant::now(), CpuTime::of("self")?);
     for call in calls.iter().cycle().take(count as usize) {
         let answer = timeout(DEADLINE, ask(call.reach)).await??;
         anyhow::ensure!(answer.starts_with(b"+PONG"), "{answer:?}");
     }
-    Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), cpu_ns("self")? - before))
+    Ok(Round::new(count.into(), began.elapsed().as_secs_f64(), CpuTime::of("self")?.since(&before)))
 }
 
 async fn ask(address: SocketAddr) -> anyhow::Result<Vec<u8>> {

@@ -5,7 +5,7 @@
 use super::listener::{ADDRESSES, DEADLINE, calls, listen};
 use super::{bundled, encrypted, grpc, mysql};
 use crate::Context;
-use crate::process::{Server, cpu_ns};
+use crate::process::{CpuTime, Server};
 use crate::report::{Goal, Report};
 use crate::stats::{Paired, Round};
 use anyhow::Context as _;
@@ -143,7 +143,7 @@ struct Probes {
 
 impl Probes {
     async fn round(self: &Arc<Self>, on: &Handle, way: Way, time: Duration) -> anyhow::Result<Round> {
-        let before = cpu_ns("self")?;
+        let before = CpuTime::of("self")?;
         let began = Instant::now();
         let mut running = JoinSet::new();
         for nth in 0..usize::from(ADDRESSES) {
@@ -154,7 +154,7 @@ impl Probes {
         while let Some(ended) = running.join_next().await {
             count += ended??;
         }
-        Ok(Round::new(count, began.elapsed().as_secs_f64(), cpu_ns("self")? - before))
+        Ok(Round::new(count, began.elapsed().as_secs_f64(), CpuTime::of("self")?.since(&before)))
     }
 
     /// Probes one target, one time after the other.
