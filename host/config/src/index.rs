@@ -53,7 +53,10 @@ impl Follow for Index {
     fn changed(&self, changes: Vec<Change>) {
         for Change { key, row } in changes {
             match (key, row) {
-                (RowKey::Config(key), Some(Row::Config(config))) => self.put(&key, Some(Arc::new(*config))),
+                (RowKey::Config(key), Some(Row::Config(config))) => {
+                    // Its past is looked up in the store.
+                    self.put(&key, Some(Arc::new(Config { appended: Vec::new(), ..*config })));
+                }
                 (RowKey::Config(key), _) => self.put(&key, None),
                 (RowKey::Namespace(id), Some(Row::Namespace(namespace))) => {
                     drop(self.spaces().insert(id, namespace))

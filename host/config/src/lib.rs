@@ -30,6 +30,7 @@ use muster_core::config::{
 use muster_core::persist::{Command, Reply, Row, RowKey};
 use muster_raft::{GetError, PastPage, ProposeError, Store};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use syntax::Mistake;
 use texts::{Text, Texts};
@@ -183,6 +184,8 @@ pub struct Configs {
     texts: Arc<Texts>,
     store: Store,
     ahead: Arc<Ahead>,
+    /// whether the store is known to append records of the past
+    appends: Arc<AtomicBool>,
     clock: Clock,
     options: Options,
 }
@@ -207,6 +210,7 @@ impl Configs {
             texts: Arc::new(Texts::new(options.cache)),
             store,
             ahead: Arc::default(),
+            appends: Arc::default(),
             clock,
             options,
         }
@@ -303,6 +307,7 @@ impl Configs {
         self.index.has_room(&key, gray.is_some(), text.len())?;
         let (text, mistake) = self.judged(&key, text, &given).await?;
         let (md5, given) = (md5_of(&text), Box::new(given));
+        self.append_past().await?;
         let reply = match self.ahead.send(&self.store, &text).await? {
             Some(sent) => {
                 let act = Act::Gather { pieces: sent.pieces.clone(), md5, given, gray, only_if };
@@ -319,6 +324,18 @@ impl Configs {
             Reply::Torn => Err(PublishError::Torn),
             Reply::Done | Reply::Exists | Reply::NotEmpty | Reply::Missing | Reply::Forbidden => Ok(mistake),
         }
+    }
+
+    /// Lets the store append records of the past, as soon as all voters can.
+    async fn append_past(&self) -> Result<(), ProposeError> {
+        if !self.appends.load(Ordering::Relaxed) {
+            match self.store.propose(Command::AppendPast).await {
+                Ok(_) => self.appends.store(true, Ordering::Relaxed),
+                Err(ProposeError::Unstorable { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// The text again, and what is wrong with it.
@@ -397,12 +414,16 @@ impl Configs {
     /// # Errors
     /// [`ReadError`].
     pub async fn past_text(&self, key: &ConfigKey, number: u64) -> Result<Option<(Past, String)>, ReadError> {
-        let Some(Row::Past(past)) = self.store.get(&RowKey::Past(key.clone(), number)).await? else {
-            return Ok(None);
+        let past = match self.store.get(&RowKey::PastPlace(number)).await? {
+            Some(Row::Appended(record)) if record.key == *key => record.past,
+            _ => match self.store.get(&RowKey::Past(key.clone(), number)).await? {
+                Some(Row::Past(past)) => *past,
+                _ => return Ok(None),
+            },
         };
         let text = self.store.get(&RowKey::PastText(number)).await?;
         Ok(match text {
-            Some(Row::Text(text)) => Some((*past, text)),
+            Some(Row::Text(text)) => Some((past, text)),
             _ => None,
         })
     }
@@ -414,6 +435,7 @@ impl Configs {
     pub async fn past_owner(&self, number: u64) -> Result<Option<ConfigKey>, ReadError> {
         Ok(match self.store.get(&RowKey::PastPlace(number)).await? {
             Some(Row::PastPlace(place)) => Some(place.key),
+            Some(Row::Appended(record)) => Some(record.key),
             _ => None,
         })
     }

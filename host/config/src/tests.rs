@@ -48,6 +48,17 @@ async fn c108_what_was_published_is_read_at_once() {
 }
 
 #[tokio::test]
+async fn a_record_that_was_appended_is_not_given_under_another_name() {
+    let (_folder, configs) = centre().await;
+    configs.publish(text("one"), Author::default()).await.unwrap();
+    let (number, past) = configs.past(&key(), 0, 1).await.unwrap().records.remove(0);
+    assert!(matches!(configs.store.get(&RowKey::PastPlace(number)).await, Ok(Some(Row::Appended(_)))));
+    assert_eq!(configs.past_text(&key(), number).await.unwrap(), Some((past, "one".into())));
+    assert_eq!(configs.past_text(&ConfigKey::new("other", "G", "app.yaml"), number).await.unwrap(), None);
+    assert_eq!(configs.past_owner(number).await.unwrap(), Some(key()));
+}
+
+#[tokio::test]
 async fn a_text_that_is_not_what_its_type_says_is_pointed_at_or_refused() {
     let (_folder, mut configs) = centre().await;
     let json =
@@ -132,7 +143,13 @@ fn lists_are_in_the_order_of_their_ids() {
         notes: None,
     };
     for id in [3, 1, 2] {
-        let config = Config { id, created: Millis(0), formal: Some(version.clone()), gray: [].into() };
+        let config = Config {
+            id,
+            created: Millis(0),
+            formal: Some(version.clone()),
+            gray: [].into(),
+            appended: vec![],
+        };
         let key = RowKey::Config(ConfigKey::new("dev", "G", &id.to_string()));
         index.changed(vec![Change { key, row: Some(Row::Config(Box::new(config))) }]);
     }

@@ -80,11 +80,14 @@ impl Store {
         Ok((recorded.as_ref().map(encode).transpose()?, plain))
     }
 
-    /// `command` with an entry that says what it changes; none where nobody is to be named, or where parts of a text are sent
-    /// ahead.
+    /// `command` with an entry that says what it changes; none where nobody is to be named, or where it only prepares a
+    /// publication.
     async fn recorded(&self, command: &Command) -> Option<Command> {
         let behalf = Behalf::current()?;
-        if matches!(command, Command::Piece { .. } | Command::Recorded(_) | Command::Turned(_)) {
+        if matches!(
+            command,
+            Command::Piece { .. } | Command::AppendPast | Command::Recorded(_) | Command::Turned(_)
+        ) {
             return None;
         }
         if !behalf.turned.is_empty() {

@@ -15,7 +15,7 @@ use crate::error::OpenError;
 use crate::file::{DataFile, empty_unfinished};
 use crate::late::Late;
 use crate::room::{Room, folder};
-use crate::tables::{self, FORMAT, META, meta};
+use crate::tables::{self, FIRST_FORMAT, FORMAT, META, meta};
 pub(crate) use crate::values::{Txn, decode, encode, get_meta, put_meta};
 use redb::{
     Database, Durability, ReadTransaction, ReadableDatabase, StorageBackend, TableHandle, WriteTransaction,
@@ -285,9 +285,9 @@ impl Db {
             if let Some(format) = get_meta(txn, meta::FORMAT)? {
                 return Ok((format, get_meta(txn, meta::NODE)?.unwrap_or(new)));
             }
-            put_meta(txn, meta::FORMAT, &FORMAT)?;
+            put_meta(txn, meta::FORMAT, &FIRST_FORMAT)?;
             put_meta(txn, meta::NODE, &new)?;
-            Ok((FORMAT, new))
+            Ok((FIRST_FORMAT, new))
         })?;
         let path = self.path.clone();
         match wanted {

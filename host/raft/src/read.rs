@@ -1,12 +1,15 @@
 //! Reading rows from the file: what nobody keeps in memory.
 
 use crate::db::{TxnError, blocking, decode};
-use crate::rows::key_of;
+use crate::late::Waiting;
+use crate::rows::{LatestRows, change_of};
 use crate::store::Store;
 use crate::tables::{ROWS, past_of, row_key};
 use futures_util::future::BoxFuture;
 use muster_core::config::{ConfigKey, Past};
-use muster_core::persist::{Row, RowKey};
+use muster_core::persist::{Change, Row, RowKey, Rows};
+use redb::ReadTransaction;
+use std::ops::Range;
 
 /// Why rows were not read: the storage failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,31 +56,54 @@ impl Store {
         skip: usize,
         take: usize,
     ) -> BoxFuture<'_, Result<PastPage, GetError>> {
-        let range = past_of(config);
+        let (config, wanted) = (config.clone(), skip..skip.saturating_add(take));
         Box::pin(async move {
-            let read = blocking(&self.0.parts.db, move |db| {
-                db.read(|txn| {
-                    let rows = txn.open_table(ROWS)?;
-                    let mut page = PastPage::default();
-                    for entry in rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev() {
-                        let (key, value) = entry?;
-                        if (skip..skip.saturating_add(take)).contains(&page.total) {
-                            let key = key_of(key.value())?;
-                            let row = decode(value.value(), || format!("row {key:?}"))?;
-                            let (RowKey::Past(_, number), Row::Past(past)) = (&key, row) else {
-                                return Err(TxnError::undecodable(
-                                    format!("row {key:?}"),
-                                    "another kind of row",
-                                ));
-                            };
-                            page.records.push((*number, *past));
-                        }
-                        page.total += 1;
-                    }
-                    Ok(page)
-                })
-            });
+            let read = blocking(&self.0.parts.db, move |db| db.read(|txn| page(txn, &config, wanted)));
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
+}
+
+/// The `wanted` records of `config`, counted from the newest. Of those that were appended no others are read.
+fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<PastPage, TxnError> {
+    let settled = Waiting::default();
+    let rows = LatestRows::new(&settled, txn)?;
+    let oldest = rows.oldest_past(1)?.pop();
+    let is_kept = |number: &u64| oldest.as_ref().is_some_and(|oldest| RowKey::PastPlace(*number) >= *oldest);
+    let mut page = PastPage::default();
+    let mut add = |named: Option<(u64, Past)>, appended: Vec<u64>| {
+        if let Some(record) = named {
+            page.records.extend(wanted.contains(&page.total).then_some(record));
+            page.total += 1;
+        }
+        for number in appended.into_iter().rev().take_while(is_kept) {
+            if wanted.contains(&page.total) {
+                let key = RowKey::PastPlace(number);
+                let Some(Row::Appended(record)) = Rows::get(&rows, &key)? else {
+                    return Err(no_record(&key));
+                };
+                page.records.push((number, record.past));
+            }
+            page.total += 1;
+        }
+        Ok(())
+    };
+    if let Some(Row::Config(config)) = Rows::get(&rows, &RowKey::Config(config.clone()))? {
+        add(None, config.appended)?;
+    }
+    let range = past_of(config);
+    for entry in txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev() {
+        let (key, value) = entry?;
+        let Change { key, row } = change_of(key.value(), value.value())?;
+        let (RowKey::Past(_, number), Some(Row::Past(mut past))) = (&key, row) else {
+            return Err(no_record(&key));
+        };
+        let appended = std::mem::take(&mut past.appended);
+        add(Some((*number, *past)), appended)?;
+    }
+    Ok(page)
+}
+
+fn no_record(key: &RowKey) -> TxnError {
+    TxnError::undecodable(format!("row {key:?}"), "no record of the past")
 }

@@ -4,15 +4,15 @@ use crate::db_error::TxnError;
 use crate::late::{Applying, Layer, Waiting};
 use crate::records::AppliedRecord;
 use crate::tables::{
-    ROWS, instances_of, overlays_of, parse_row_key, past_places, row_key, since_level_1, since_level_3,
-    since_level_4,
+    FORMAT, ROWS, instances_of, meta, overlays_of, parse_row_key, past_places, row_key, since_level_1,
+    since_level_3, since_level_4,
 };
-use crate::values::{decode, encode};
+use crate::values::{decode, encode, put_meta};
 use muster_core::ids::ServiceKey;
 use muster_core::persist::{Change, Command, Reply, Row, RowKey, Rows, apply};
-use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table, WriteTransaction};
 use std::any::Any;
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::ops::{Range, RangeFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -105,8 +105,6 @@ pub(crate) struct OpenRows<'a> {
     new: Layer,
     /// no record of the past has a lower number
     oldest_past: Cell<u64>,
-    /// the last place of such a record that was read before these entries: every change of a configuration looks at the oldest
-    place: RefCell<Option<(u64, Row)>>,
     /// as these entries leave them, not encoded yet: every change of a configuration reads and writes them
     counters: Option<Change>,
     /// whether the file is being read at this moment
@@ -119,14 +117,7 @@ pub(crate) type Ran = Result<(Reply, Vec<Change>), String>;
 impl<'a> OpenRows<'a> {
     pub(crate) fn new(before: &'a LatestRows<'a>) -> Self {
         let oldest_past = Cell::new(before.waiting.oldest_past);
-        Self {
-            before,
-            new: Layer::new(),
-            oldest_past,
-            place: RefCell::default(),
-            counters: None,
-            reading: Cell::new(false),
-        }
+        Self { before, new: Layer::new(), oldest_past, counters: None, reading: Cell::new(false) }
     }
 
     /// Decides what `command` does, and does it. Where it can do nothing, nothing has changed.
@@ -156,17 +147,6 @@ impl<'a> OpenRows<'a> {
     pub(crate) fn finish(mut self, applied: AppliedRecord) -> Result<Applying, TxnError> {
         self.new.extend(self.counters.as_ref().map(stored).transpose()?);
         Ok(Applying { rows: self.new, applied, oldest_past: self.oldest_past.get() })
-    }
-
-    fn place(&self, number: u64, key: &[u8]) -> Result<Option<Row>, TxnError> {
-        if let Some((known, place)) = &*self.place.borrow()
-            && *known == number
-        {
-            return Ok(Some(place.clone()));
-        }
-        let found = self.reads(|| self.before.get(key))?;
-        self.place.replace(found.clone().map(|place| (number, place)));
-        Ok(found)
     }
 
     fn reads<T>(&self, read: impl FnOnce() -> T) -> T {
@@ -212,10 +192,9 @@ impl Rows for OpenRows<'_> {
             return Ok(counters.row.clone());
         }
         let stored = row_key(key);
-        match (self.new.get(&stored), key) {
-            (Some(new), _) => new.as_deref().map(|value| decode(value, || name(&stored))).transpose(),
-            (None, RowKey::PastPlace(number)) => self.place(*number, &stored),
-            (None, _) => self.reads(|| self.before.get(&stored)),
+        match self.new.get(&stored) {
+            Some(new) => new.as_deref().map(|value| decode(value, || name(&stored))).transpose(),
+            None => self.reads(|| self.before.get(&stored)),
         }
     }
 
@@ -229,10 +208,6 @@ impl Rows for OpenRows<'_> {
 
     fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, TxnError> {
         // Numbers only rise. Without this, each command would walk past all that those before it have removed.
-        let known = RowKey::PastPlace(self.oldest_past.get());
-        if most == 1 && self.get(&known)?.is_some() {
-            return Ok(vec![known]);
-        }
         let found = self.keys_in(&past_places(self.oldest_past.get()), most)?;
         if let Some(RowKey::PastPlace(oldest)) = found.first() {
             self.oldest_past.set(*oldest);
@@ -248,10 +223,26 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
         Ok::<_, TxnError>(rows.range::<&[u8]>(from.start.as_slice()..)?.next().transpose()?.is_some())
     };
     Ok(match () {
+        () if appends(&rows)? => 5,
         () if holds(since_level_4())? || rows.get(row_key(&RowKey::Labels).as_slice())?.is_some() => 4,
         () if holds(since_level_3())? => 3,
         () => u32::from(holds(since_level_1())?),
     })
+}
+
+/// Whether records of the past are appended.
+fn appends(rows: &impl ReadableTable<&'static [u8], &'static [u8]>) -> Result<bool, TxnError> {
+    let key = row_key(&RowKey::ConfigCounters);
+    let row = rows.get(key.as_slice())?.map(|value| decode(value.value(), || name(&key))).transpose()?;
+    Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.appends))
+}
+
+/// Says in the file what its rows contain, and raises its format where they need that. Goes with every change of rows.
+pub(crate) fn seal(txn: &WriteTransaction, applied: &AppliedRecord) -> Result<(), TxnError> {
+    if appends(&txn.open_table(ROWS)?)? {
+        put_meta(txn, meta::FORMAT, &FORMAT)?;
+    }
+    put_meta(txn, meta::APPLIED, applied)
 }
 
 /// Shows every row, in order, as the change that would make it. Ends at the first that `see` refuses.

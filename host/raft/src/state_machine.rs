@@ -6,7 +6,7 @@
 //! are durable in the log, are applied again.
 
 use crate::conduct::Conduct;
-use crate::db::{Db, DbError, TxnError, View, blocking, get_meta, put_meta};
+use crate::db::{Db, DbError, TxnError, View, blocking, get_meta};
 use crate::db_error::broken;
 use crate::feed::{Committed, Feed, Publisher};
 use crate::identity;
@@ -303,7 +303,7 @@ fn covered(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnErro
     identity::retire(txn, before.membership.membership(), covers.membership.membership(), index)?;
     // What was passed over here is in these rows as the leader has it.
     quarantine::forget(txn, index)?;
-    put_meta(txn, meta::APPLIED, covers)
+    rows::seal(txn, covers)
 }
 
 /// Removes the rows that are not in the snapshot; both are in the order of their keys.

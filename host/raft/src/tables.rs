@@ -22,9 +22,13 @@ use redb::TableDefinition;
 use std::borrow::Cow;
 use std::ops::{Range, RangeFrom};
 
-/// Format of the file, stored under [`meta::FORMAT`]. Raise it when a release cannot read what the next one
+/// The newest format of the file, stored under [`meta::FORMAT`]. Raise it when a release cannot read what the next one
 /// writes, and keep reading the older ones: a file of each is in `tests/fixtures`.
-pub(crate) const FORMAT: u32 = 1;
+///
+/// In format 2 records of the past are [appended](muster_core::config::Appended).
+pub(crate) const FORMAT: u32 = 2;
+/// The format of a file until its rows need another: so long, a member can go back to its former release.
+pub(crate) const FIRST_FORMAT: u32 = 1;
 
 pub(crate) const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(crate) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");

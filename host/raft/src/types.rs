@@ -99,18 +99,25 @@ impl EncodedCommand {
         )
     }
 
-    /// Whether it must not wait for members that were not heard yet: a turn of health is rather written without its entry.
+    /// Whether it must not wait for members that were not heard yet: a turn of health is rather written without its entry, and
+    /// a configuration in the older way.
     pub(crate) fn is_urgent(&self) -> bool {
-        self.0.get().starts_with(r#"{"Turned""#)
+        matches!(self.kind(), Some("Turned" | "AppendPast"))
+    }
+
+    /// The name of its variant.
+    fn kind(&self) -> Option<&str> {
+        self.0.get().split('"').nth(1)
     }
 
     /// [`Command::level`], without decoding it: a text may be large.
     pub(crate) fn level(&self) -> u32 {
-        match self.0.get().split('"').nth(1) {
+        match self.kind() {
             Some("Config" | "Namespace") => 1,
             Some("LaterConfig" | "Piece") => 2,
             Some("Access" | "Recorded") => 3,
             Some("Turned" | "SetLabels" | "SetQuota") => 4,
+            Some("AppendPast") => 5,
             _ => 0,
         }
     }
@@ -169,7 +176,7 @@ mod tests {
         let recorded = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(register(1.0)) }));
         assert!(!EncodedCommand::new(&recorded).unwrap().is_little());
         let turned = Command::Turned(Box::new(Recorded { entry: entry(), command: Some(register(1.0)) }));
-        for command in [register(1.0), namespace, piece, recorded, turned] {
+        for command in [register(1.0), namespace, piece, recorded, turned, Command::AppendPast] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), command.level());
         }
     }

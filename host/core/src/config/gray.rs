@@ -192,7 +192,13 @@ mod tests {
             gray(GrayRule::Tag("canary".into()), 2),
             gray(GrayRule::beta("10.0.0.1, 10.0.0.2,").unwrap(), 1),
         ];
-        let config = Config { id: 1, created: Millis(0), formal: Some(version(0)), gray: rules.into() };
+        let config = Config {
+            id: 1,
+            created: Millis(0),
+            formal: Some(version(0)),
+            gray: rules.into(),
+            appended: vec![],
+        };
         let sees = |ip, tag, wanted_tag| {
             config
                 .visible(Reader { ip, tag, wanted_tag, labels: None })
@@ -213,7 +219,13 @@ mod tests {
             (rule.name().into(), Gray { rule, version: version(byte) })
         };
         let rules = [gray("region=eu", 1), gray("zone=a, region=eu", 2)];
-        let config = Config { id: 1, created: Millis(0), formal: Some(version(0)), gray: rules.into() };
+        let config = Config {
+            id: 1,
+            created: Millis(0),
+            formal: Some(version(0)),
+            gray: rules.into(),
+            appended: vec![],
+        };
         let sees = |labels: &[(&str, &str)]| {
             let labels = labels.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
             let reader = Reader { labels: Some(&labels), ..Reader::default() };

@@ -18,7 +18,8 @@ pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
 pub use limits::{Unfit, check};
 pub use quota::{Over, Quota, Quotas, Scope};
 pub use record::{
-    Config, Counters, Given, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace, Version, listed,
+    Appended, Config, Counters, Given, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace,
+    Version, listed,
 };
 pub use search::{Pattern, Search};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};

@@ -224,6 +224,9 @@ pub struct Config {
     /// those for some readers, by name
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gray: BTreeMap<Box<str>, Gray>,
+    /// numbers of the records of its past that were [`Appended`] since the last one under its name, oldest first
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub appended: Vec<u64>,
 }
 
 /// What was done to a configuration. Source: Nacos `HistoryConfigInfoPersistService`.
@@ -266,6 +269,18 @@ pub struct Past {
     /// of a gray version: its name and rule
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gray: Option<(Box<str>, GrayRule)>,
+    /// what [`Config::appended`] was before this record; some of them may be forgotten
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub appended: Vec<u64>,
+}
+
+/// A record of the past that is kept under its number alone, instead of a [`PastPlace`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Appended {
+    /// whose it is
+    pub key: ConfigKey,
+    /// the record
+    pub past: Past,
 }
 
 /// Where a record of the past is found, in the order in which they were written.
@@ -287,6 +302,12 @@ pub struct Counters {
     pub last: u64,
     /// bytes of the texts of the past
     pub past_bytes: u64,
+    /// whether records may be [`Appended`]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub appends: bool,
+    /// when the first of the records was written, since the Unix epoch, where that is known
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest: Option<Millis>,
 }
 
 /// How much of the past is kept. Said by whoever writes, so that all members forget alike.

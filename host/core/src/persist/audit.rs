@@ -3,6 +3,7 @@
 use super::{Change, Command, Reply, Row, RowKey, Rows, apply, put, remove};
 use crate::access::{AccessKey, AccessRow};
 use crate::audit::{Altered, Book, Ends, Entry, Field, LONGEST};
+use crate::config::Config;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -140,6 +141,11 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             AccessRow::Tokens(_) => return all,
             row => serde_json::to_string(row),
         },
+        Some(Row::Config(config)) => {
+            // Where its past is kept is nothing that somebody did.
+            let config = Config { appended: Vec::new(), ..(**config).clone() };
+            serde_json::to_string(&Row::Config(Box::new(config)))
+        }
         Some(row) => serde_json::to_string(row),
     };
     // By way of text, so that short numbers stay short. Both are kinds of a row, which say in front which.

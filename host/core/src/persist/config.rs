@@ -1,13 +1,11 @@
 //! What publishing, removing and declaring does to the rows.
 
+use super::past::Journal;
 use super::{Change, Command, Reply, Row, RowKey, Rows, put, remove};
 use crate::config::{
-    Act, Config, ConfigKey, Counters, Edit, Given, Gray, GrayRule, MOST_GRAY, Md5, NamespaceAct, Notes,
-    Operation, Past, PastPlace, Version,
+    Act, Config, ConfigKey, Edit, Given, Gray, GrayRule, MOST_GRAY, Md5, NamespaceAct, Notes, Operation,
+    Version,
 };
-
-/// Records of the past that one write may forget: more than it adds, so that they become fewer.
-const FORGET: usize = 8;
 
 impl Edit {
     /// The command that does it, for the oldest release that can.
@@ -24,7 +22,7 @@ type Changes = (Reply, Vec<Change>);
 pub(super) fn edit<R: Rows>(rows: &R, edit: &Edit) -> Result<Changes, R::Error> {
     let key = RowKey::Config(edit.key.clone());
     let config = match rows.get(&key)? {
-        Some(Row::Config(config)) => Some(*config),
+        Some(Row::Config(config)) => Some(config),
         _ => None,
     };
     match &edit.act {
@@ -44,23 +42,24 @@ pub(super) fn edit<R: Rows>(rows: &R, edit: &Edit) -> Result<Changes, R::Error> 
             }
             let new = published(edit, before, given, *md5, text.len() as u64);
             let mut journal = Journal::read(rows)?;
-            let mut config = match config {
-                Some(config) => config,
-                None => Config { id: journal.draw(), created: edit.at, formal: None, gray: [].into() },
-            };
-            let (operation, kept, past) = match version(&config, &name) {
-                None => (Operation::Insert, new.clone(), text.clone()),
-                Some(before) => (Operation::Update, before.clone(), text_of(rows, &edit.key, &name)?),
-            };
-            journal.note(edit, operation, config.id, (kept, gray.clone()), past);
-            match gray {
+            let mut config = config.unwrap_or_else(|| {
+                let (id, created) = (journal.draw(), edit.at);
+                Box::new(Config { id, created, formal: None, gray: [].into(), appended: Vec::new() })
+            });
+            let before = match gray {
                 Some(rule) => {
-                    drop(config.gray.insert(name.as_str().into(), Gray { rule: rule.clone(), version: new }))
+                    let gray = Gray { rule: rule.clone(), version: new.clone() };
+                    config.gray.insert(name.as_str().into(), gray).map(|gray| gray.version)
                 }
-                None => config.formal = Some(new),
-            }
-            let mut changes = journal.write(rows, edit)?;
-            changes.push(put(key, Row::Config(Box::new(config))));
+                None => config.formal.replace(new.clone()),
+            };
+            let (operation, kept, past) = match before {
+                None => (Operation::Insert, new, text.clone()),
+                Some(before) => (Operation::Update, before, text_of(rows, &edit.key, &name)?),
+            };
+            journal.note(edit, operation, &mut config, (kept, gray.clone()), past);
+            let mut changes = journal.write(rows, edit.keep)?;
+            changes.push(put(key, Row::Config(config)));
             changes.push(put(RowKey::ConfigText(edit.key.clone(), name), Row::Text(text.clone())));
             Ok((Reply::Done, changes))
         }
@@ -82,11 +81,11 @@ pub(super) fn edit<R: Rows>(rows: &R, edit: &Edit) -> Result<Changes, R::Error> 
             }
             let mut journal = Journal::read(rows)?;
             let past = text_of(rows, &edit.key, &name)?;
-            journal.note(edit, Operation::Delete, config.id, (before, rule), past);
-            let mut changes = journal.write(rows, edit)?;
+            journal.note(edit, Operation::Delete, &mut config, (before, rule), past);
+            let mut changes = journal.write(rows, edit.keep)?;
             changes.push(remove(RowKey::ConfigText(edit.key.clone(), name)));
             let is_empty = config.formal.is_none() && config.gray.is_empty();
-            changes.push(if is_empty { remove(key) } else { put(key, Row::Config(Box::new(config))) });
+            changes.push(if is_empty { remove(key) } else { put(key, Row::Config(config)) });
             Ok((Reply::Done, changes))
         }
     }
@@ -122,75 +121,6 @@ fn published(edit: &Edit, before: Option<&Version>, given: &Given, md5: Md5, siz
     }
 }
 
-/// The records of the past, as one write leaves them.
-struct Journal {
-    counters: Counters,
-    changes: Vec<Change>,
-}
-
-impl Journal {
-    fn read<R: Rows>(rows: &R) -> Result<Self, R::Error> {
-        let counters = match rows.get(&RowKey::ConfigCounters)? {
-            Some(Row::ConfigCounters(counters)) => counters,
-            _ => Counters::default(),
-        };
-        Ok(Self { counters, changes: Vec::new() })
-    }
-
-    fn draw(&mut self) -> u64 {
-        self.counters.last += 1;
-        self.counters.last
-    }
-
-    fn note(
-        &mut self,
-        edit: &Edit,
-        operation: Operation,
-        id: u64,
-        (version, rule): (Version, Option<GrayRule>),
-        text: String,
-    ) {
-        let (number, bytes) = (self.draw(), text.len() as u64);
-        let gray = rule.map(|rule| (rule.name().into(), rule));
-        let (user, ip) = (edit.user.clone(), edit.ip.clone());
-        let past = Past { id, operation, at: edit.at, user, ip, version, gray };
-        let place = PastPlace { key: edit.key.clone(), at: edit.at, bytes };
-        self.counters.past_bytes += bytes;
-        self.changes.extend([
-            put(RowKey::Past(edit.key.clone(), number), Row::Past(Box::new(past))),
-            put(RowKey::PastText(number), Row::Text(text)),
-            put(RowKey::PastPlace(number), Row::PastPlace(place)),
-        ]);
-    }
-
-    /// Forgets what is too old or too much.
-    fn write<R: Rows>(mut self, rows: &R, edit: &Edit) -> Result<Vec<Change>, R::Error> {
-        let place = |key: &RowKey| match rows.get(key)? {
-            Some(Row::PastPlace(place)) => Ok(Some(place)),
-            _ => Ok(None),
-        };
-        let stays = |place: &PastPlace, bytes| place.at >= edit.keep.since && bytes <= edit.keep.bytes;
-        // Mostly the oldest one stays, and to see that one key is enough.
-        let first = rows.oldest_past(1)?.first().map(place).transpose()?.flatten();
-        let goes = first.is_some_and(|first| !stays(&first, self.counters.past_bytes));
-        let oldest = if goes { rows.oldest_past(FORGET)? } else { Vec::new() };
-        for key in oldest {
-            let (&RowKey::PastPlace(number), Some(place)) = (&key, place(&key)?) else { continue };
-            if stays(&place, self.counters.past_bytes) {
-                break;
-            }
-            self.counters.past_bytes = self.counters.past_bytes.saturating_sub(place.bytes);
-            self.changes.extend([
-                remove(RowKey::Past(place.key, number)),
-                remove(RowKey::PastText(number)),
-                remove(RowKey::PastPlace(number)),
-            ]);
-        }
-        self.changes.push(put(RowKey::ConfigCounters, Row::ConfigCounters(self.counters)));
-        Ok(self.changes)
-    }
-}
-
 /// What `act` does to the namespace `id`.
 pub(super) fn namespace<R: Rows>(rows: &R, id: &str, act: &NamespaceAct) -> Result<Changes, R::Error> {
     let key = RowKey::Namespace(id.to_owned());
@@ -208,7 +138,7 @@ pub(super) fn namespace<R: Rows>(rows: &R, id: &str, act: &NamespaceAct) -> Resu
 mod tests {
     use super::*;
     use crate::config::{Keep, Kind, Namespace, Pieces};
-    use crate::persist::{MemoryRows, PIECE};
+    use crate::persist::{MemoryRows, PIECE, describe};
     use crate::time::Millis;
 
     const KEEP: Keep = Keep { since: Millis(0), bytes: u64::MAX };
@@ -320,6 +250,27 @@ mod tests {
             rows.run(&act(2, Act::Remove { gray: Some(format!("tag_{tag}")) }));
         }
         assert_eq!(config(&rows), None);
+    }
+
+    #[test]
+    fn one_record_of_sixteen_is_under_the_name_and_the_record_of_changes_says_nothing_of_it() {
+        let mut rows = MemoryRows::default();
+        rows.run(&Command::AppendPast);
+        for _ in 0..33 {
+            rows.run(&act(1, publish("x")));
+        }
+        assert_eq!((past(&rows).len(), config(&rows).unwrap().appended.len()), (2, 1));
+        let Ok((altered, _)) = describe(&rows, &act(1, publish("x")));
+        assert_eq!(altered[0].fields, []);
+    }
+
+    #[test]
+    fn until_the_past_is_appended_rows_are_those_of_former_releases() {
+        let mut rows = MemoryRows::default();
+        for at in 0..3 {
+            let written = serde_json::to_string(&rows.run(&act(at, publish("x"))).1).unwrap().to_lowercase();
+            assert!(!written.contains("append") && !written.contains("oldest"), "{written}");
+        }
     }
 
     #[test]

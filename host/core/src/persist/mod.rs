@@ -11,6 +11,7 @@ mod audit;
 mod config;
 mod memory;
 mod naming;
+mod past;
 mod pieces;
 
 pub use audit::{Recorded, describe};
@@ -20,7 +21,7 @@ pub use pieces::PIECE;
 use crate::access::{AccessKey, AccessRow, Act as AccessAct};
 use crate::audit::{Book, Ends, Entry};
 use crate::config::{
-    Config, ConfigKey, Counters, Edit, Namespace, NamespaceAct, Past, PastPlace, Quota, Scope,
+    Appended, Config, ConfigKey, Counters, Edit, Namespace, NamespaceAct, Past, PastPlace, Quota, Scope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
@@ -54,7 +55,7 @@ pub enum RowKey {
     Past(ConfigKey, u64),
     /// its text
     PastText(u64),
-    /// whose it is
+    /// whose it is, or the record itself
     PastPlace(u64),
     /// what is counted of configurations; one row
     ConfigCounters,
@@ -140,6 +141,8 @@ pub enum Row {
     Past(Box<Past>),
     /// in [`RowKey::PastPlace`]
     PastPlace(PastPlace),
+    /// in [`RowKey::PastPlace`], where there is no [`RowKey::Past`] of that number
+    Appended(Box<Appended>),
     /// in [`RowKey::ConfigCounters`]
     ConfigCounters(Counters),
     /// in [`RowKey::Namespace`]
@@ -322,12 +325,15 @@ pub enum Command {
         /// its numbers
         quota: Option<Quota>,
     },
+    /// From here on, most records of the past are [`Appended`].
+    AppendPast,
 }
 
 impl Command {
     /// Which release has to be there to apply it: the level of every earlier one is 0.
     pub const fn level(&self) -> u32 {
         match self {
+            Self::AppendPast => 5,
             Self::Turned(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
             Self::Access(_) | Self::Recorded(_) => 3,
             Self::LaterConfig(_) | Self::Piece { .. } => 2,
@@ -338,7 +344,7 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -467,6 +473,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
                 None => rows.get(&key)?.map(|_| remove(key)).into_iter().collect(),
             }
         }
+        Command::AppendPast => past::append(rows)?,
         Command::Access(act) => return access::run(rows, act),
         Command::Recorded(recorded) => return audit::run(rows, recorded, Book::Changes),
         Command::Turned(recorded) => return audit::run(rows, recorded, Book::Health),

@@ -49,6 +49,7 @@ pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
         RowKey::ConfigText(config, gray) => (CONFIG_TEXT, Of::Config(config), Some(gray.into())),
         RowKey::Past(config, past) => (PAST, Of::Config(config), number(past)),
         RowKey::PastText(past) => (PAST_TEXT, Of::Nothing, number(past)),
+        RowKey::PastPlace(past) if matches!(row, Row::Appended(_)) => (APPENDED, Of::Nothing, number(past)),
         RowKey::PastPlace(past) => (PAST_PLACE, Of::Nothing, number(past)),
         RowKey::ConfigCounters => (CONFIG_COUNTERS, Of::Nothing, None),
         RowKey::Namespace(id) => (NAMESPACE, Of::Nothing, Some(id.into())),
@@ -76,6 +77,7 @@ pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
         Row::Text(value) => serde_json::value::to_raw_value(value),
         Row::Past(value) => serde_json::value::to_raw_value(value),
         Row::PastPlace(value) => serde_json::value::to_raw_value(value),
+        Row::Appended(value) => serde_json::value::to_raw_value(value),
         Row::ConfigCounters(value) => serde_json::value::to_raw_value(value),
         Row::Namespace(value) => serde_json::value::to_raw_value(value),
         Row::Access(value) => match &**value {
@@ -109,6 +111,7 @@ const CONFIG_TEXT: &str = "config-text";
 const PAST: &str = "past";
 const PAST_TEXT: &str = "past-text";
 const PAST_PLACE: &str = "past-place";
+const APPENDED: &str = "past-appended";
 const CONFIG_COUNTERS: &str = "config-counters";
 const NAMESPACE: &str = "namespace";
 const POLICY: &str = "access-policy";
@@ -179,6 +182,7 @@ impl Found<'_> {
             PAST => (RowKey::Past(self.config()?, self.number()?), Row::Past(self.value()?)),
             PAST_TEXT => (RowKey::PastText(self.number()?), Row::Text(self.value()?)),
             PAST_PLACE => (RowKey::PastPlace(self.number()?), Row::PastPlace(self.value()?)),
+            APPENDED => (RowKey::PastPlace(self.number()?), Row::Appended(self.value()?)),
             CONFIG_COUNTERS => (RowKey::ConfigCounters, Row::ConfigCounters(self.value()?)),
             NAMESPACE => (RowKey::Namespace(self.id()?), Row::Namespace(self.value()?)),
             POLICY => access(AccessKey::Policy, AccessRow::Policy(self.value()?)),

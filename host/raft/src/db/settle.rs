@@ -1,9 +1,9 @@
 //! The rows, some of which are late: reading them all the same, and writing them.
 
-use super::{Db, DbError, TxnError, put_meta};
+use super::{Db, DbError, TxnError};
 use crate::late::{Applying, Layer, Turn};
 use crate::rows::{self, FileRows, LatestRows};
-use crate::tables::{ROWS, meta, numbered};
+use crate::tables::{ROWS, numbered};
 use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
 use std::ops::Bound;
 
@@ -55,7 +55,7 @@ impl Db {
         self.write_file(Durability::None, |txn| {
             put(txn, [&waiting.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
             let applied = new.as_ref().map(|new| &new.applied).or(waiting.applied.as_ref());
-            applied.map_or(Ok(()), |applied| put_meta(txn, meta::APPLIED, applied))?;
+            applied.map_or(Ok(()), |applied| rows::seal(txn, applied))?;
             also(txn)
         })?;
         drop(waiting);
@@ -117,6 +117,7 @@ fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnErro
 mod tests {
     use super::*;
     use crate::db::{Txn, Verify};
+    use crate::tables::meta;
     use crate::tables::row_key;
     use muster_core::persist::RowKey;
     use rand::prelude::*;

@@ -7,7 +7,7 @@ use crate::error::OpenError;
 use crate::group::Group;
 use crate::records::{AppliedRecord, LogIdRecord, MembershipRecord, StoredMembershipRecord, VoteRecord};
 use crate::room::folder;
-use crate::rows::stored;
+use crate::rows::{seal, stored};
 use crate::tables::{ROWS, meta};
 use crate::types::{LogId, Vote};
 use muster_core::persist::Change;
@@ -218,7 +218,7 @@ fn found(txn: &WriteTransaction, node: u64, group: Group) -> Result<(), TxnError
     let covers = AppliedRecord { last: Some(last), membership: StoredMembershipRecord::of(last, only) };
     put_meta(txn, meta::GROUP, &group)?;
     put_meta(txn, meta::VOTE, &VoteRecord::from(&Vote::new_committed(term, node)))?;
-    put_meta(txn, meta::APPLIED, &covers)?;
+    seal(txn, &covers)?;
     put_meta(txn, meta::COMMITTED, &last)?;
     put_meta(txn, meta::PURGED, &last)
 }

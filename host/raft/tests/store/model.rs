@@ -4,7 +4,7 @@
 use crate::support::{Node, options, service};
 use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5};
 use muster_core::instance::Metadata;
-use muster_core::persist::{Command, HealthFlip, MemoryRows, MetadataEdit, Row, RowKey};
+use muster_core::persist::{Command, HealthFlip, MemoryRows, MetadataEdit, Reply, Row, RowKey};
 use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::{Instance, Millis, Overlay};
 use muster_raft::RaftOptions;
@@ -145,6 +145,17 @@ fn configurations() -> impl Strategy<Value = Command> {
     })
 }
 
+/// Publications of one configuration, a millisecond apart, which are kept for 30.
+fn series(bytes: usize, count: u64) -> Vec<Command> {
+    let publish = |at| {
+        let (text, md5, given) = ("x".repeat(bytes), Md5([0; 16]), Box::default());
+        let act = Act::Publish { text, md5, given, gray: None, only_if: None };
+        let keep = Keep { since: at - Millis(30), bytes: 4_000 };
+        Edit { key: configuration("a"), act, at, user: None, ip: "".into(), keep }.command()
+    };
+    (0..count).map(Millis).map(publish).collect()
+}
+
 fn configuration(name: &str) -> ConfigKey {
     ConfigKey::new("", "G", name)
 }
@@ -157,6 +168,8 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         12 => command().prop_map(Step::Propose),
         3 => vec(command(), 1..20).prop_map(Step::Together),
+        1 => Just(Step::Propose(Command::AppendPast)),
+        1 => (0..100_usize, 1..40_u64).prop_map(|(bytes, count)| Step::Together(series(bytes, count))),
         1 => Just(Step::Snapshot),
         2 => Just(Step::Read),
         1 => Just(Step::Restart),
@@ -170,13 +183,15 @@ struct Run {
     files: u32,
     node: Node,
     model: MemoryRows,
+    /// of the same commands, with all records of the past under their names
+    unappended: MemoryRows,
 }
 
 impl Run {
     async fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let node = Node::open(Self::options(directory.path().join("0.redb"))).await;
-        Self { directory, files: 0, node, model: MemoryRows::default() }
+        Self { directory, files: 0, node, model: MemoryRows::default(), unappended: MemoryRows::default() }
     }
 
     fn options(path: PathBuf) -> RaftOptions {
@@ -192,21 +207,31 @@ impl Run {
             assert_eq!(self.node.store.get(key).await.unwrap().as_ref(), Some(row));
         }
         let key = configuration("a");
-        let past = self.model.0.iter().rev().filter_map(|(row, past)| match (row, past) {
+        let past = self.unappended.0.iter().rev().filter_map(|(row, past)| match (row, past) {
             (RowKey::Past(config, number), Row::Past(past)) if *config == key => {
                 Some((*number, (**past).clone()))
             }
             _ => None,
         });
         let past: Vec<_> = past.collect();
-        let page = self.node.store.past(&key, 0, usize::MAX).await.unwrap();
-        assert_eq!((page.total, page.records), (past.len(), past));
+        for (skip, take) in [(0, usize::MAX), (3, 20)] {
+            let page = self.node.store.past(&key, skip, take).await.unwrap();
+            let wanted: Vec<_> = past.iter().skip(skip).take(take).cloned().collect();
+            assert_eq!((page.total, page.records), (past.len(), wanted));
+        }
+    }
+
+    fn expect(&mut self, command: &Command) -> Reply {
+        if *command != Command::AppendPast {
+            self.unappended.run(command);
+        }
+        self.model.run(command).0
     }
 
     async fn take(mut self, step: Step) -> Self {
         match step {
             Step::Propose(command) => {
-                let expected = self.model.run(&command).0;
+                let expected = self.expect(&command);
                 assert_eq!(self.node.store.propose(command).await, Ok(expected));
             }
             Step::Together(commands) => {
@@ -214,7 +239,7 @@ impl Run {
                 let writes = commands.iter().map(|command| self.node.store.propose(command.clone()));
                 let answers = futures_util::future::join_all(writes).await;
                 for (command, answer) in commands.iter().zip(answers) {
-                    assert_eq!(answer, Ok(self.model.run(command).0));
+                    assert_eq!(answer, Ok(self.expect(command)));
                 }
             }
             Step::Snapshot => self.node.store.snapshot_now().await.unwrap(),
@@ -249,6 +274,7 @@ proptest! {
             for step in steps {
                 run = run.take(step).await;
             }
+            run.read().await;
             run.node.shutdown().await;
         });
     }

@@ -96,7 +96,8 @@ async fn a_row_of_each_kind_is_a_line() {
     assert_eq!(fields(of("config-text")[0]), "dataId group id kind namespace value");
     assert_eq!(fields(of("past-text")[0]), "id kind value");
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
-    assert_eq!(kinds.map(|kind| of(kind).len()), [1, 2, 3, 3, 3, 1, 1]);
+    assert_eq!(kinds.map(|kind| of(kind).len()), [1, 2, 4, 6, 4, 1, 1]);
+    assert_eq!(of("past-appended").len(), 2);
     let kinds = [
         "access-policy",
         "user",
@@ -110,7 +111,7 @@ async fn a_row_of_each_kind_is_a_line() {
         "group-quota",
     ];
     assert_eq!(kinds.map(|kind| of(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of("service").len() + 3 + 2 + 14 + 11);
+    assert_eq!(lines.len(), 1 + of("service").len() + 3 + 2 + 21 + 11);
     // what tokens are signed with
     assert!(!text.contains("drawn"));
 }

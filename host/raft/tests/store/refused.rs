@@ -76,9 +76,9 @@ async fn a_file_with_a_damaged_byte_is_refused_or_was_not_damaged_where_it_matte
 #[tokio::test]
 async fn a_file_of_a_newer_version() {
     let (_directory, path) = written().await;
-    put_meta(&path, "format", "2");
+    put_meta(&path, "format", "3");
     let error = refused(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 2, supported: 1, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 3, supported: 2, .. }), "{error:?}");
 }
 
 #[tokio::test]

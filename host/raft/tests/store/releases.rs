@@ -2,9 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::support::{Node, RowsAlone, options, register};
-use muster_core::persist::Reply;
+use muster_core::persist::{Command, Reply};
 use muster_raft::backup::Reader;
 use muster_raft::offline;
+use redb::{Database, ReadableDatabase, TableDefinition};
 use serde_json::Value;
 use std::fs::File;
 use std::io::BufReader;
@@ -73,6 +74,28 @@ async fn files_of_every_release_hold_what_they_held() {
         opens_as_it_was(&release, "killed.redb").await;
         is_restored_as_it_was(&release, "backup.jsonl").await;
         is_restored_as_it_was(&release, "export.jsonl").await;
+    }
+}
+
+fn format_of(path: &Path) -> u32 {
+    let database = Database::open(path).unwrap();
+    let meta =
+        database.begin_read().unwrap().open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();
+    serde_json::from_slice(meta.get("format").unwrap().unwrap().value()).unwrap()
+}
+
+#[tokio::test]
+async fn a_file_keeps_its_format_until_a_former_release_would_misread_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("muster.redb");
+    for (command, format) in [(register("orders", "127.0.0.1", 1), 1), (Command::AppendPast, 2)] {
+        let node = Node::open(options(&path)).await;
+        node.store.propose(command).await.unwrap();
+        node.shutdown().await;
+        let (mut export, restored) = (Vec::new(), directory.path().join(format!("{format}.redb")));
+        offline::export(&path, &mut export).unwrap();
+        offline::restore(&mut Reader::new(export.as_slice()), &restored, None, &mut RowsAlone).unwrap();
+        assert_eq!((format_of(&path), format_of(&restored)), (format, format));
     }
 }
 

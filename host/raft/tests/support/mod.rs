@@ -177,6 +177,10 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         Command::SetQuota { scope: Scope::Group("G".into()), quota: Some(QUOTA) },
         Command::SetQuota { scope: Scope::Cluster, quota: Some(QUOTA) },
         Command::SetQuota { scope: Scope::Cluster, quota: None },
+        Command::AppendPast,
+        configure("a: 3", None),
+        edit(Act::Remove { gray: None }),
+        configure("a: 4", None),
     ]
 }
 
@@ -238,7 +242,10 @@ fn configure(text: &str, gray: Option<GrayRule>) -> Command {
         encrypted_key: "key".into(),
     };
     let md5 = Md5([text.len().try_into().expect("a short text"); 16]);
-    let act = Act::Publish { text: text.into(), md5, given: given.into(), gray, only_if: None };
+    edit(Act::Publish { text: text.into(), md5, given: given.into(), gray, only_if: None })
+}
+
+fn edit(act: Act) -> Command {
     let (at, keep) = (Millis(1_800_000_000_000), Keep { since: Millis(0), bytes: u64::MAX });
     let key = ConfigKey::new("dev", "G", "app.yaml");
     Command::Config(Box::new(Edit { key, act, at, user: Some("dana".into()), ip: "127.0.0.1".into(), keep }))

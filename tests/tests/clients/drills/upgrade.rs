@@ -16,6 +16,25 @@ fn texts(cluster: &Cluster, data_id: &str) -> Vec<String> {
     cluster.all().map(|node| node.http().get(path.clone()).body).collect()
 }
 
+/// Publishes through every node, and answers how often that was acknowledged: not at all beside the oldest releases.
+fn publish_everywhere(cluster: &Cluster) -> usize {
+    let publish = Request::new("POST", "/nacos/v1/cs/configs?dataId=history&group=G&content=x");
+    (0..7).flat_map(|_| cluster.all()).filter(|node| node.send(&publish).status == 200).count()
+}
+
+/// Waits until every node lists so many changes of what [`publish_everywhere`] writes.
+fn history_has(cluster: &Cluster, count: usize) {
+    for node in cluster.all() {
+        eventually(Duration::from_secs(20), || {
+            let body = node
+                .http()
+                .get("/nacos/v1/cs/history?search=accurate&dataId=history&group=G&pageSize=200")
+                .body;
+            hold(body.matches("opType").count() == count, || format!("not {count}: {body}"))
+        });
+    }
+}
+
 #[test]
 #[ignore = "needs former releases, which `tests/run upgrade` builds"]
 fn a_cluster_of_a_former_release_is_upgraded_one_member_at_a_time() {
@@ -26,12 +45,17 @@ fn a_cluster_of_a_former_release_is_upgraded_one_member_at_a_time() {
         all_up(&cluster);
         leader(&cluster, 3);
         drill("upgrade three members in turn", cluster, &[(&JAVA_3, &GO_GRPC)], |cluster, load| {
+            let before = publish_everywhere(cluster);
             for node in 0..3 {
                 load.event();
                 cluster.upgrade(node);
                 leader(cluster, 3);
                 all_up(cluster);
                 load.converges(cluster);
+                if before > 0 {
+                    assert_eq!(publish_everywhere(cluster), before);
+                    history_has(cluster, before * (node + 2));
+                }
             }
             // What only this release can read is taken now, and was not before.
             let data_id = name("upgraded");

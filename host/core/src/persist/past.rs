@@ -1,0 +1,104 @@
+//! The past of configurations, as it is written and forgotten.
+//!
+//! A record under the name of its configuration costs a page of the file; records under their numbers are neighbours, and share
+//! one. So most are [`Appended`], and their numbers wait in the row of the configuration, which is written anyway. A record goes
+//! under the name, and takes these numbers along, when they have become [`MOST_APPENDED`] or that row may go.
+//!
+//! Releases below level 5 know only records under names: until [`Command::AppendPast`](super::Command::AppendPast) all go there.
+
+use super::{Change, Row, RowKey, Rows, put, remove};
+use crate::config::{Appended, Config, Counters, Edit, GrayRule, Keep, Operation, Past, PastPlace, Version};
+use crate::time::Millis;
+
+/// Records that one write may forget: more than it adds, so that they become fewer.
+const FORGET: usize = 8;
+/// Numbers that wait in the row of a configuration.
+const MOST_APPENDED: usize = 15;
+
+/// What it changes that records may be appended.
+pub(super) fn append<R: Rows>(rows: &R) -> Result<Vec<Change>, R::Error> {
+    let counters = Counters { appends: true, ..Journal::read(rows)?.counters };
+    Ok(vec![put(RowKey::ConfigCounters, Row::ConfigCounters(counters))])
+}
+
+/// The records, as one write leaves them.
+pub(super) struct Journal {
+    counters: Counters,
+    changes: Vec<Change>,
+}
+
+impl Journal {
+    pub(super) fn read<R: Rows>(rows: &R) -> Result<Self, R::Error> {
+        let counters = match rows.get(&RowKey::ConfigCounters)? {
+            Some(Row::ConfigCounters(counters)) => counters,
+            _ => Counters::default(),
+        };
+        Ok(Self { counters, changes: Vec::with_capacity(8) })
+    }
+
+    /// A number that nothing else has.
+    pub(super) fn draw(&mut self) -> u64 {
+        self.counters.last += 1;
+        self.counters.last
+    }
+
+    /// Adds the record of what `edit` did to `config`, which keeps a version and its text.
+    pub(super) fn note(
+        &mut self,
+        edit: &Edit,
+        operation: Operation,
+        config: &mut Config,
+        (version, rule): (Version, Option<GrayRule>),
+        text: String,
+    ) {
+        let (number, key, at) = (self.draw(), edit.key.clone(), edit.at);
+        let gray = rule.map(|rule| (rule.name().into(), rule));
+        let (user, ip) = (edit.user.clone(), edit.ip.clone());
+        let past = Past { id: config.id, operation, at, user, ip, version, gray, appended: Vec::new() };
+        let may_wait = operation != Operation::Delete && config.appended.len() < MOST_APPENDED;
+        let (bytes, place) = if self.counters.appends && may_wait {
+            config.appended.push(number);
+            (past.version.size, Row::Appended(Box::new(Appended { key, past })))
+        } else {
+            let past = Past { appended: std::mem::take(&mut config.appended), ..past };
+            self.changes.push(put(RowKey::Past(key.clone(), number), Row::Past(Box::new(past))));
+            let bytes = text.len() as u64;
+            (bytes, Row::PastPlace(PastPlace { key, at, bytes }))
+        };
+        self.counters.past_bytes = self.counters.past_bytes.saturating_add(bytes);
+        self.changes
+            .extend([put(RowKey::PastText(number), Row::Text(text)), put(RowKey::PastPlace(number), place)]);
+    }
+
+    /// All changes, with those that forget what is too old or too much.
+    pub(super) fn write<R: Rows>(mut self, rows: &R, keep: Keep) -> Result<Vec<Change>, R::Error> {
+        if !self.counters.oldest.is_some_and(|at| self.stays(at, keep)) {
+            self.counters.oldest = self.forget(rows, keep)?.filter(|_| self.counters.appends);
+        }
+        self.changes.push(put(RowKey::ConfigCounters, Row::ConfigCounters(self.counters)));
+        Ok(self.changes)
+    }
+
+    /// Whether the first record stays, which was written `at` that date.
+    fn stays(&self, at: Millis, keep: Keep) -> bool {
+        at >= keep.since && self.counters.past_bytes <= keep.bytes
+    }
+
+    /// Answers the date of the first record that stays, if it gets that far.
+    fn forget<R: Rows>(&mut self, rows: &R, keep: Keep) -> Result<Option<Millis>, R::Error> {
+        for key in rows.oldest_past(FORGET)? {
+            let RowKey::PastPlace(number) = key else { continue };
+            let (at, bytes, named) = match rows.get(&key)? {
+                Some(Row::PastPlace(place)) => (place.at, place.bytes, Some(RowKey::Past(place.key, number))),
+                Some(Row::Appended(record)) => (record.past.at, record.past.version.size, None),
+                _ => continue,
+            };
+            if self.stays(at, keep) {
+                return Ok(Some(at));
+            }
+            self.counters.past_bytes = self.counters.past_bytes.saturating_sub(bytes);
+            self.changes.extend(named.into_iter().chain([RowKey::PastText(number), key]).map(remove));
+        }
+        Ok(None)
+    }
+}
