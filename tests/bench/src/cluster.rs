@@ -5,8 +5,8 @@ use crate::load::{self, Client, fetch, request};
 use crate::node::{self, LASTING, Site};
 use crate::report::Goal;
 use crate::stats::{Round, float};
+use crate::wait::eventually;
 use crate::{Context, listeners};
-use anyhow::Context as _;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use muster_tests::{Cluster, Node};
@@ -20,10 +20,6 @@ use tokio::time::{Instant, sleep};
 pub(crate) const NAME: &str = "cluster";
 /// Instances of one service.
 const PER_SERVICE: usize = 100;
-/// How often it is looked for what is awaited. Part of every time that is measured by looking.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
-/// What is awaited comes by then, or the benchmark fails.
-const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Runs it.
 ///
@@ -227,17 +223,4 @@ async fn quiet(cluster: &Cluster) -> anyhow::Result<()> {
         Ok(cluster.all().all(|node| node.metric("muster_distro_unacknowledged") == 0.0))
     })
     .await
-}
-
-pub(crate) async fn eventually(
-    what: &str,
-    mut look: impl AsyncFnMut() -> anyhow::Result<bool>,
-) -> anyhow::Result<()> {
-    let looking = async {
-        while !look().await? {
-            sleep(LOOK_EVERY).await;
-        }
-        Ok(())
-    };
-    tokio::time::timeout(PATIENCE, looking).await.with_context(|| format!("not in time: {what}"))?
 }

@@ -49,10 +49,18 @@ fn commits(folder: &Path, time: Duration) -> anyhow::Result<Round> {
     let database = Database::create(folder.join("baseline.redb"))?;
     let (before, began, mut count) = (CpuTime::of("self")?, Instant::now(), 0);
     while began.elapsed() < time {
-        let transaction = database.begin_write()?;
-        transaction.open_table(TABLE)?.insert(count, [0_u8; 256].as_slice())?;
-        transaction.commit()?;
+        commit(&database, count)?;
         count += 1;
     }
     Ok(Round::new(count, began.elapsed().as_secs_f64(), CpuTime::of("self")?.since(&before)))
+}
+
+/// Writes one row, durably.
+///
+/// # Errors
+/// Those of the disk.
+pub(crate) fn commit(database: &Database, key: u64) -> anyhow::Result<()> {
+    let transaction = database.begin_write()?;
+    transaction.open_table(TABLE)?.insert(key, [0_u8; 256].as_slice())?;
+    Ok(transaction.commit()?)
 }

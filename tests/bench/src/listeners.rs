@@ -1,16 +1,19 @@
 //! Listeners of configurations: how soon the last one is told, and what each occupies.
 
 use crate::grpc::{Subscriber, kind, payload};
+use crate::herald::Herald;
 use crate::node::Site;
 use crate::process::{Server, bytes_each, resident_when_idle, settled};
 use crate::report::Goal;
 use crate::stats::median;
+use crate::wait::eventually;
 use crate::{Context, configs, load};
 use anyhow::Context as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -29,38 +32,107 @@ pub(crate) fn told(
     members: &[SocketAddr],
     (count, goal_ms): (usize, f64),
 ) -> anyhow::Result<()> {
-    let times = load::runtime()?.block_on(async {
-        let (mut listeners, mut times) = (Vec::with_capacity(count), Vec::new());
-        for member in members.iter().cycle().take(count) {
-            let mut listener = Subscriber::connect(*member).await?;
-            listener.call(&payload::config_listen("told")).await?;
-            listeners.push(listener);
+    let changes = context.shape.rounds * CHANGES;
+    let (times, bare) = one_thread()?.block_on(async {
+        let (mut audience, mut times) = (Audience::of(members, count).await?, Vec::new());
+        for _ in 0..changes {
+            times.push(audience.change().await?);
         }
-        let mut publisher = Subscriber::connect(members[0]).await?;
-        for change in 0..context.shape.rounds * CHANGES {
-            let mut waiting: JoinSet<_> = listeners.drain(..).map(hears).collect();
-            let began = Instant::now();
-            publisher.call(&payload::config_publish("told", &change.to_string())).await?;
-            let mut last = began;
-            while let Some(told) =
-                timeout(PATIENCE, waiting.join_next()).await.context("somebody was not told")?
-            {
-                let (at, listener) = told??;
-                last = last.max(at);
-                listeners.push(listener);
-            }
-            times.push((last - began).as_secs_f64() * 1_000.0);
-            // As an SDK does. It also sends the acknowledgement, so that the next change finds the node at rest.
-            for listener in &mut listeners {
-                listener.call(&payload::config_query("written-told")).await?;
-            }
+        // One after the other: both together may be more sockets than a process can have.
+        drop(audience);
+        let (mut herald, mut bare) = (Herald::start(count).await?, Vec::new());
+        for _ in 0..changes {
+            bare.push(timeout(PATIENCE, herald.change()).await??.as_secs_f64() * 1_000.0);
         }
-        anyhow::Ok(times)
+        anyhow::Ok((times, median(&bare)))
     })?;
     let spread = if members.len() > 1 { format!(" on {} members", members.len()) } else { String::new() };
-    let details = [("first-ms", times[0]), ("longest-ms", times.iter().copied().fold(0.0, f64::max))];
+    let details = [
+        ("bare-ms", bare),
+        ("first-ms", times[0]),
+        ("longest-ms", times.iter().copied().fold(0.0, f64::max)),
+    ];
     let name = format!("last of {count} listeners{spread} told");
     context.report.add(benchmark, name, (median(&times), "ms"), Goal::AtMost(goal_ms), &details)
+}
+
+/// Reports that time for 200 listeners of `ours`, by that of `theirs`. They take turns.
+///
+/// # Errors
+/// Somebody is not told.
+pub(crate) fn compared(
+    context: &mut Context,
+    rival: &'static str,
+    theirs: SocketAddr,
+    ours: SocketAddr,
+) -> anyhow::Result<()> {
+    let mut times = [Vec::new(), Vec::new()];
+    one_thread()?.block_on(async {
+        let mut both = [Audience::of(&[theirs], 200).await?, Audience::of(&[ours], 200).await?];
+        for _ in 0..context.shape.rounds {
+            for (audience, times) in both.iter_mut().zip(&mut times) {
+                for _ in 0..CHANGES {
+                    times.push(audience.change().await?);
+                }
+            }
+        }
+        anyhow::Ok(())
+    })?;
+    let [theirs, ours] = times.map(|times| median(&times));
+    let (name, details) = (
+        format!("time until 200 listeners are told / {rival}"),
+        [("baseline-ms", theirs), ("muster-ms", ours)],
+    );
+    context.report.add(rival, name, (ours / theirs, "x"), Goal::Reported, &details)
+}
+
+/// With more, each listener that is told wakes the thread that waits for all, which would count as time of the server.
+fn one_thread() -> std::io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
+}
+
+/// Listeners of one configuration, and who publishes it.
+struct Audience {
+    listeners: Vec<Subscriber>,
+    publisher: Subscriber,
+    changes: usize,
+}
+
+impl Audience {
+    async fn of(members: &[SocketAddr], count: usize) -> anyhow::Result<Self> {
+        let begin = async |member, first: &[u8]| {
+            let mut client = Subscriber::unseen(member).await?;
+            eventually("a setup is taken", async || Ok(client.call(first).await.is_ok())).await?;
+            anyhow::Ok(client)
+        };
+        let mut listeners = Vec::with_capacity(count);
+        for member in members.iter().cycle().take(count) {
+            listeners.push(begin(*member, &payload::config_listen("told")).await?);
+        }
+        let publisher = begin(members[0], &payload::config_listen("other")).await?;
+        Ok(Self { listeners, publisher, changes: 0 })
+    }
+
+    /// Milliseconds from before a publication until the last one is told.
+    async fn change(&mut self) -> anyhow::Result<f64> {
+        self.changes += 1;
+        let mut waiting: JoinSet<_> = self.listeners.drain(..).map(hears).collect();
+        let began = Instant::now();
+        self.publisher.call(&payload::config_publish("told", &self.changes.to_string())).await?;
+        let mut last = began;
+        while let Some(told) =
+            timeout(PATIENCE, waiting.join_next()).await.context("somebody was not told")?
+        {
+            let (at, listener) = told??;
+            last = last.max(at);
+            self.listeners.push(listener);
+        }
+        // As an SDK does. It also sends the acknowledgement, so that the next change finds the node at rest.
+        for listener in &mut self.listeners {
+            listener.call(&payload::config_query("written-told")).await?;
+        }
+        Ok((last - began).as_secs_f64() * 1_000.0)
+    }
 }
 
 async fn hears(mut listener: Subscriber) -> anyhow::Result<(Instant, Subscriber)> {

@@ -14,6 +14,7 @@ mod cores;
 mod durable;
 mod growth;
 mod grpc;
+mod herald;
 mod list;
 mod listeners;
 mod load;
@@ -27,6 +28,7 @@ mod start;
 mod stats;
 mod swap;
 mod targets;
+mod wait;
 mod write;
 
 use clap::{Parser, Subcommand};
@@ -83,6 +85,14 @@ enum Role {
     ServeTonic {
         /// what to answer
         file: Option<PathBuf>,
+    },
+    /// A bare server that commits, and tells listeners
+    #[command(hide = true)]
+    Herald {
+        /// for its file
+        folder: PathBuf,
+        /// how many listen
+        count: usize,
     },
     /// Many gRPC clients
     #[command(hide = true)]
@@ -175,6 +185,7 @@ fn main() -> anyhow::Result<()> {
     match arguments.role {
         Some(Role::ServeBaseline { file }) => baseline::serve(file),
         Some(Role::ServeTonic { file }) => grpc::serve(file),
+        Some(Role::Herald { folder, count }) => herald::serve(&folder, count),
         Some(Role::Crowd { address, count, manner, services }) => {
             grpc::crowd(address, count, manner, services)
         }

@@ -1,10 +1,10 @@
-//! `--r-nacos`: the same requests over HTTP to r-nacos and to Muster, in turn.
+//! `--r-nacos`: the same requests to r-nacos and to Muster, in turn.
 
-use crate::cluster::eventually;
 use crate::load::{self, Client, fetch, request};
 use crate::node::{self, Site};
 use crate::report::Goal;
-use crate::{Context, configs, cores, list, write};
+use crate::wait::eventually;
+use crate::{Context, configs, cores, list, listeners, write};
 use anyhow::Context as _;
 use bytes::Bytes;
 use std::net::{SocketAddr, TcpListener};
@@ -21,13 +21,14 @@ const NAME: &str = "r-nacos";
 /// A server does not start, or answers what it should not.
 pub(crate) fn run(context: &mut Context, program: &Path) -> anyhow::Result<()> {
     let (runtime, folder, site) = (load::runtime()?, tempfile::tempdir()?, Site::new(&context.binary)?);
-    let (node, (rival, address)) =
+    let (node, (rival, address, grpc)) =
         (site.start()?, runtime.block_on(async { start(program, folder.path()) })?);
     let both = [(rival.id().context("r-nacos has ended")?, address), (node.id(), node.address)];
     let text = configs::publish("read", &"x".repeat(256));
     for (_, address) in both {
         runtime.block_on(eventually("a text is taken", async || Ok(fetch(address, &text).await.is_ok())))?;
     }
+    listeners::compared(context, NAME, grpc, node.grpc()?)?;
     let mut rows: Vec<(String, Arc<[Bytes]>)> = Vec::new();
     for size in [10, 100, 1_000] {
         let service = node::service(format!("listed-{size}"));
@@ -58,13 +59,13 @@ pub(crate) fn run(context: &mut Context, program: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// On free ports of loopback, keeping instances for an hour without beats; killed when it is dropped.
-fn start(program: &Path, folder: &Path) -> anyhow::Result<(Child, SocketAddr)> {
+/// On free ports of loopback, for HTTP and gRPC, keeping instances for an hour without beats; killed when it is dropped.
+fn start(program: &Path, folder: &Path) -> anyhow::Result<(Child, SocketAddr, SocketAddr)> {
     let program = program.canonicalize().with_context(|| format!("there is no {}", program.display()))?;
     let free = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0"));
     let [http, grpc, console] = free.map(|listener| listener?.local_addr());
-    let (http, mut command) = (http?, Command::from(cores::server(program.as_os_str())));
-    for (name, address) in [("HTTP", http), ("GRPC", grpc?), ("HTTP_CONSOLE", console?)] {
+    let (http, grpc, mut command) = (http?, grpc?, Command::from(cores::server(program.as_os_str())));
+    for (name, address) in [("HTTP", http), ("GRPC", grpc), ("HTTP_CONSOLE", console?)] {
         command.env(format!("RNACOS_{name}_PORT"), address.port().to_string());
     }
     command.env("RNACOS_DATA_DIR", folder).envs([
@@ -74,5 +75,5 @@ fn start(program: &Path, folder: &Path) -> anyhow::Result<(Child, SocketAddr)> {
         ("RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND", "7200"),
         ("RUST_LOG", "error"),
     ]);
-    Ok((command.current_dir(folder).stdout(Stdio::null()).kill_on_drop(true).spawn()?, http))
+    Ok((command.current_dir(folder).stdout(Stdio::null()).kill_on_drop(true).spawn()?, http, grpc))
 }

@@ -27,12 +27,20 @@ impl Subscriber {
     /// # Errors
     /// The server refuses, or closes.
     pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<Self> {
-        let mut transport = Transport::connect(address).await?;
-        let stream = transport.open(STREAM, &payload::setup(), false);
-        let mut client = Self { transport, stream, messages: Messages::default(), early: VecDeque::new() };
+        let mut client = Self::unseen(address).await?;
         let first = client.message().await?.context("closed before the setup was acknowledged")?;
         anyhow::ensure!(kind(&first)? == "SetupAckRequest", "a setup was answered by {:?}", kind(&first));
         Ok(client)
+    }
+
+    /// Connects and opens the stream: for a server that does not acknowledge a setup.
+    ///
+    /// # Errors
+    /// The server refuses.
+    pub(crate) async fn unseen(address: SocketAddr) -> anyhow::Result<Self> {
+        let mut transport = Transport::connect(address).await?;
+        let stream = transport.open(STREAM, &payload::setup(), false);
+        Ok(Self { transport, stream, messages: Messages::default(), early: VecDeque::new() })
     }
 
     /// The next message of the server; none when it has closed. What it asks for is answered.
