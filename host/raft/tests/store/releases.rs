@@ -68,7 +68,9 @@ async fn is_as_it_was(release: &Path, file: &str, path: &Path, is_kept: impl Fn(
 #[tokio::test]
 async fn files_of_every_release_hold_what_they_held() {
     let releases = releases();
-    assert!(releases.iter().any(|release| release.ends_with("0.1.0")), "{releases:?}");
+    for first_of_its_format in ["0.1.0", "0.1.0-appended"] {
+        assert!(releases.iter().any(|release| release.ends_with(first_of_its_format)), "{releases:?}");
+    }
     for release in releases {
         opens_as_it_was(&release, "muster.redb").await;
         opens_as_it_was(&release, "killed.redb").await;
