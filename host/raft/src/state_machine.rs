@@ -183,7 +183,10 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         };
         let built = blocking(&self.db, build).await;
         let (record, file) = built.map_err(|error| {
-            tracing::error!(%error, "no snapshot could be made");
+            // A node that is stopped does not wait for one.
+            if !matches!(error, DbError::Closed { .. }) {
+                tracing::error!(%error, "no snapshot could be made");
+            }
             StorageIOError::write_snapshot(None, any(&error))
         })?;
         tracing::info!(snapshot = %record.id, bytes = record.bytes, "snapshot made");
