@@ -1,9 +1,12 @@
-//! Whether a text is what its type says. Texts with placeholders (`${…}`, `@…@`) are filled in later by whoever reads them, so that
-//! those are no mistakes. Nothing is expanded.
+//! Whether a text is what its type says. Placeholders are no mistakes, and nothing is expanded: no anchor, and no entity.
+
+mod placeholders;
 
 use muster_core::config::Kind;
-use saphyr_parser::Parser;
+use placeholders::filled;
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt;
 
 /// Where a text cannot be read, and why.
@@ -25,58 +28,20 @@ impl fmt::Display for Mistake {
 
 /// The first mistake in `text`; none where it is as `kind` should be, or nobody can tell.
 pub fn mistake(kind: Kind, text: &str) -> Option<Mistake> {
-    let filled = filled(text);
-    match kind {
-        Kind::Json => json(&filled),
-        Kind::Yaml => yaml(&filled),
-        Kind::Xml => xml(&filled),
-        Kind::Toml => toml(&filled),
-        Kind::Properties => properties(&filled),
-        Kind::Text | Kind::Html | Kind::Unset => None,
-    }
-}
-
-/// The text with ones in place of placeholders, so that all else stays where it is.
-fn filled(text: &str) -> Cow<'_, str> {
-    if !text.contains("${") && !text.contains('@') {
-        return Cow::Borrowed(text);
-    }
-    let mut filled = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(at) = rest.find(['$', '@']) {
-        let (before, from) = rest.split_at(at);
-        filled.push_str(before);
-        let length = placeholder(from).unwrap_or(0);
-        let (inside, after) = from.split_at(length);
-        filled.extend(inside.chars().map(|_| '1'));
-        rest = after;
-        if length == 0 {
-            filled.extend(rest.chars().next());
-            rest = &rest[1..];
+    let judge = match kind {
+        // Clients refuse it in JSON, and take it for a part of the first key in properties.
+        Kind::Json | Kind::Properties if text.starts_with('\u{feff}') => {
+            let what = "it begins with a byte order mark: save it as UTF-8 without one".into();
+            return Some(Mistake { line: 1, column: 1, what });
         }
-    }
-    filled.push_str(rest);
-    Cow::Owned(filled)
-}
-
-/// Bytes of the placeholder that `text` begins with, on one line.
-fn placeholder(text: &str) -> Option<usize> {
-    let line = text.split(['\n', '\r']).next()?;
-    if let Some(rest) = line.strip_prefix('@') {
-        let end = rest.find('@').filter(|end| *end > 0)?;
-        let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-        return rest[..end].chars().all(is_name).then_some(end + 2);
-    }
-    let mut depth = 0_usize;
-    for (at, c) in line.strip_prefix("${").map(|_| line)?.char_indices() {
-        match c {
-            '{' => depth += 1,
-            '}' if depth == 1 => return Some(at + 1),
-            '}' => depth -= 1,
-            _ => {}
-        }
-    }
-    None
+        Kind::Json => json,
+        Kind::Yaml => yaml,
+        Kind::Xml => xml,
+        Kind::Toml => toml,
+        Kind::Properties => properties,
+        Kind::Text | Kind::Html | Kind::Unset => return None,
+    };
+    judge(&filled(text))
 }
 
 fn json(text: &str) -> Option<Mistake> {
@@ -86,13 +51,50 @@ fn json(text: &str) -> Option<Mistake> {
     Some(Mistake { line: error.line(), column: error.column().max(1), what })
 }
 
+/// A mapping of YAML, as far as it was read.
+#[derive(Default)]
+struct Mapping<'a> {
+    /// each with whether it is without quotes: `1` and `"1"` are two
+    keys: HashSet<(Cow<'a, str>, bool)>,
+    /// whether a value comes next, and not a key
+    is_at_value: bool,
+}
+
+/// A key that is there twice is a mistake, too, which the parser leaves to its caller. Spring does not start with one.
 fn yaml(text: &str) -> Option<Mistake> {
-    let error = Parser::new_from_str(text).find_map(Result::err)?;
-    let at = error.marker();
-    Some(Mistake { line: at.line(), column: at.col() + 1, what: error.info().to_owned() })
+    let at = |at: &Marker, what: String| Some(Mistake { line: at.line(), column: at.col() + 1, what });
+    // none for a sequence
+    let mut open: Vec<Option<Mapping<'_>>> = Vec::new();
+    for event in Parser::new_from_str(text) {
+        let (event, span) = match event {
+            Ok(event) => event,
+            Err(error) => return at(error.marker(), error.info().to_owned()),
+        };
+        let scalar = match event {
+            Event::MappingStart(..) | Event::SequenceStart(..) => {
+                open.push(matches!(event, Event::MappingStart(..)).then(Mapping::default));
+                continue;
+            }
+            Event::MappingEnd | Event::SequenceEnd => open.pop().and(None),
+            Event::Scalar(text, style, ..) => Some((text, style == ScalarStyle::Plain)),
+            Event::Alias(_) => None,
+            _ => continue,
+        };
+        let Some(Some(mapping)) = open.last_mut() else { continue };
+        // `<<` merges another mapping into this one.
+        let key = scalar.filter(|(text, _)| !mapping.is_at_value && text != "<<");
+        mapping.is_at_value = !mapping.is_at_value;
+        if key.is_some_and(|key| !mapping.keys.insert(key)) {
+            return at(&span.start, "this key is there already".into());
+        }
+    }
+    None
 }
 
 fn xml(text: &str) -> Option<Mistake> {
+    // The parser would put an entity in wherever it is named: some kilobytes become gigabytes.
+    let text =
+        &*if text.contains("<!ENTITY") { Cow::Owned(text.replace('&', "_")) } else { Cow::Borrowed(text) };
     let options = roxmltree::ParsingOptions { allow_dtd: true, ..roxmltree::ParsingOptions::default() };
     let error = roxmltree::Document::parse_with_options(text, options).err()?;
     let at = error.pos();
@@ -102,7 +104,8 @@ fn xml(text: &str) -> Option<Mistake> {
 }
 
 fn toml(text: &str) -> Option<Mistake> {
-    let error = toml::from_str::<toml::Table>(text).err()?;
+    // Numbers are left as text: what stands for a long placeholder would be too large for one.
+    let error = toml::de::DeTable::parse(text).err()?;
     let at = error.span().map_or(0, |span| span.start);
     Some(Mistake { what: error.message().to_owned(), ..at_byte(text, at) })
 }
@@ -154,6 +157,31 @@ mod tests {
     }
 
     #[test]
+    fn a_key_is_there_once() {
+        assert_eq!(at(Kind::Yaml, "spring:\n  a: [1]\nserver: {}\nspring:\n  b: 2\n"), Some((4, 1)));
+        assert_eq!(at(Kind::Yaml, "a:\n- b: &x 1\n  c: *x\n  b: 2\n"), Some((4, 3)));
+        assert_eq!(at(Kind::Toml, "a = 1\na = 2\n"), Some((2, 1)));
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_named_where_clients_stumble_over_it() {
+        for (kind, text) in [(Kind::Json, "\u{feff}{}"), (Kind::Properties, "\u{feff}a=1")] {
+            assert!(mistake(kind, text).unwrap().what.contains("byte order mark"));
+        }
+    }
+
+    /// Expanded, it would be 100 GB.
+    #[test]
+    fn an_entity_is_not_expanded() {
+        let head = format!("<!DOCTYPE a [<!ENTITY e '{}'>]><a>", "x".repeat(1_000_000));
+        let text = head + &"&e;".repeat(100_000);
+        assert_eq!(
+            (at(Kind::Xml, &format!("{text}</a>")), at(Kind::Xml, &format!("{text}\n</b>"))),
+            (None, Some((2, 1)))
+        );
+    }
+
+    #[test]
     fn what_people_write_is_no_mistake() {
         for (kind, text) in [
             (Kind::Json, r#"{"port": ${PORT:8080}, "url": "${A:${B:x}}"}"#),
@@ -163,6 +191,12 @@ mod tests {
             (Kind::Toml, "[a]\r\nport = ${PORT}\r\n"),
             (Kind::Properties, "a = \\u5f20 \\t \\\n  b\nnonsense"),
             (Kind::Text, "{"),
+            (Kind::Toml, "port = ${SPRING_DATASOURCE_PORT:5432}\n${a} = 1\n${b} = 2"),
+            (Kind::Yaml, "a: a\nb: {a: [a, a], b: a}\nc:\n- a: 1\n- a: 2\n${a}: 1\n${b}: 2\n---\na: 1"),
+            (Kind::Yaml, "a: &x {b: 1}\nc: *x\nd:\n  <<: *x\n  <<: *x\n1: a\n'1': b"),
+            (Kind::Yaml, "\u{feff}a: 1\r\nb: 2\r\n"),
+            (Kind::Toml, "\u{feff}a = 1\r\n"),
+            (Kind::Xml, "\u{feff}<?xml version=\"1.0\"?>\r\n<a/>"),
         ] {
             assert_eq!(mistake(kind, text), None, "{text}");
         }
@@ -172,9 +206,9 @@ mod tests {
         #[test]
         fn any_text_is_judged(text in "[\\PC\n\r\t${}@\\\\:\\[\\]<>&*\"'-]{0,60}") {
             for kind in Kind::ALL {
-                let _ = mistake(kind, &text);
+                let lines = text.split(['\n', '\r']).count() + 1;
+                prop_assert!(mistake(kind, &text).is_none_or(|mistake| (1..=lines).contains(&mistake.line)));
             }
-            prop_assert_eq!(filled(&text).chars().count(), text.chars().count());
         }
     }
 }

@@ -1,0 +1,92 @@
+//! Placeholders (`${…}`, `@…@`), which whoever reads a text fills in: no parser is to stumble over them.
+
+use std::borrow::Cow;
+use std::iter::{once, successors};
+
+/// What a text begins with, and its bytes.
+enum Start {
+    Placeholder(usize),
+    Plain(usize),
+}
+
+/// The text with digits in place of placeholders, so that all else stays where it is. Each gets another number, since two keys
+/// may not be the same. Time is that of the length of the text.
+pub(super) fn filled(text: &str) -> Cow<'_, str> {
+    if !text.contains("${") && !text.contains('@') {
+        return Cow::Borrowed(text);
+    }
+    let (mut filled, mut rest, mut count) = (String::with_capacity(text.len()), text, 0_u32);
+    while !rest.is_empty() {
+        let length = match start(rest) {
+            Start::Placeholder(length) => {
+                count += 1;
+                let digits = successors(Some(count), |left| Some(left / 10));
+                let digits = digits.filter_map(|left| char::from_digit(left % 10, 10));
+                // No number begins with 0.
+                filled.extend(once('1').chain(digits).take(rest[..length].chars().count()));
+                length
+            }
+            Start::Plain(length) => {
+                filled.push_str(&rest[..length]);
+                length
+            }
+        };
+        rest = &rest[length..];
+    }
+    Cow::Owned(filled)
+}
+
+/// Of a text that is not empty.
+fn start(text: &str) -> Start {
+    if let Some(rest) = text.strip_prefix('@') {
+        let name =
+            rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(byte)).count();
+        let is_closed = name > 0 && rest[name..].starts_with('@');
+        return if is_closed { Start::Placeholder(name + 2) } else { Start::Plain(1) };
+    }
+    if !text.starts_with("${") {
+        let next = text.bytes().skip(1).position(|byte| matches!(byte, b'$' | b'@'));
+        return Start::Plain(next.map_or(text.len(), |at| at + 1));
+    }
+    let mut depth = 0_usize;
+    for (at, byte) in text.bytes().enumerate() {
+        match byte {
+            b'{' => depth += 1,
+            b'}' if depth == 1 => return Start::Placeholder(at + 1),
+            b'}' => depth -= 1,
+            // With all of its line, which is not to be looked through again.
+            b'\n' | b'\r' => return Start::Plain(at),
+            _ => {}
+        }
+    }
+    Start::Plain(text.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn placeholders_become_numbers_and_nothing_else_changes() {
+        assert_eq!(filled("é${a:${é}} $5 @v.1@ a@b c@d"), "é110000000 $5 12000 a@b c@d");
+        assert_eq!(filled("${open\n${a}@@"), "${open\n1100@@");
+    }
+
+    /// If each were looked at up to the end of its line, this would take hours.
+    #[test]
+    fn a_long_line_is_looked_through_once() {
+        for piece in ["a@b.c ", "${a}", "${", "$"] {
+            let line = piece.repeat(1 << 19) + "@";
+            assert_eq!(filled(&line).len(), line.len());
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn everything_stays_where_it_is(text in "[aé\n\r${}@ ]{0,40}") {
+            let lines = |text: &str| text.split(['\n', '\r']).map(|line| line.chars().count()).collect::<Vec<_>>();
+            prop_assert_eq!(lines(&filled(&text)), lines(&text));
+        }
+    }
+}
