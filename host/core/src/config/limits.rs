@@ -2,6 +2,11 @@
 
 use super::{Given, GrayRule, LONGEST_GRAY_TAG, LONGEST_TAG, LONGEST_TEXT, MOST_TAGS};
 
+/// Longest list of labels of a gray version, with its commas, UTF-16 units.
+const LONGEST_LABELS: usize = 512;
+/// Longest list of addresses, and longest key of an encrypted text, UTF-16 units: every member keeps them in memory.
+const LONGEST_NOTE: usize = 65_535;
+
 /// What is wrong with a publication.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
@@ -44,8 +49,10 @@ pub fn check(text: &str, given: &Given, gray: Option<&GrayRule>) -> Result<(), U
         }
         within("tag", LONGEST_GRAY_TAG, Some(tag))?;
     }
-    if let Some(rule @ GrayRule::Labels(_)) = gray {
-        within("labels", LONGEST_GRAY_TAG, Some(&rule.expression()))?;
+    match gray {
+        Some(rule @ GrayRule::Labels(_)) => within("labels", LONGEST_LABELS, Some(&rule.expression()))?,
+        Some(rule @ GrayRule::Beta(_)) => within("betaIps", LONGEST_NOTE, Some(&rule.expression()))?,
+        Some(GrayRule::Tag(_)) | None => {}
     }
     let tags = given.tags.as_deref().unwrap_or_default();
     if tags.len() > MOST_TAGS {
@@ -56,6 +63,7 @@ pub fn check(text: &str, given: &Given, gray: Option<&GrayRule>) -> Result<(), U
     within("desc", 128, given.description.as_deref())?;
     within("use", 32, given.usage.as_deref())?;
     within("effect", 32, given.effect.as_deref())?;
+    within("encryptedDataKey", LONGEST_NOTE, Some(&given.encrypted_key))?;
     within("schema", 32_768, given.schema.as_deref())
 }
 
@@ -97,5 +105,16 @@ mod tests {
         assert_eq!(says("x", tags(vec!["t".repeat(65).into()]), None), "too long tag, over 64");
         let described = Given { description: Some("é".repeat(129).into()), ..Given::default() };
         assert_eq!(says("x", described, None), "too long desc, over 128");
+    }
+
+    #[test]
+    fn labels_addresses_and_keys_have_room_and_a_bound() {
+        let whom = |rule| says("x", Given::default(), rule);
+        assert_eq!(whom(GrayRule::labels("region=eu-central-1,zone=eu-central-1a")), "fine");
+        assert_eq!(whom(GrayRule::labels(&format!("a={}", "b".repeat(511)))), "too long labels, over 512");
+        assert_eq!(whom(GrayRule::beta(&"127.100.100.100,".repeat(4_096))), "fine");
+        assert_eq!(whom(GrayRule::beta(&"127.100.100.100,".repeat(4_097))), "too long betaIps, over 65535");
+        let encrypted = Given { encrypted_key: "k".repeat(65_536).into(), ..Given::default() };
+        assert_eq!(says("x", encrypted, None), "too long encryptedDataKey, over 65535");
     }
 }
