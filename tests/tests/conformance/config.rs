@@ -118,6 +118,8 @@ fn c017_c028_c029_types_and_what_browsers_are_told() {
     ] {
         let found = publish(&name("typed"), "{}", &format!("&type={kind}"));
         assert_eq!((found.header("config-type"), found.header("content-type")), (Some(stored), Some(media)));
+        let is_page = matches!(kind, "xml" | "html");
+        assert_eq!(found.header("content-security-policy"), is_page.then_some("sandbox"), "no script runs");
     }
     let found = publish(&format!("{}.yml", name("ending")), "a: 1", "");
     assert_eq!(found.header("config-type"), Some("yaml"), "a missing type follows from the ending");

@@ -2,7 +2,10 @@
 
 use crate::Found;
 use ::http::HeaderMap;
-use ::http::header::{CACHE_CONTROL, CONTENT_TYPE, EXPIRES, HeaderName, HeaderValue, LAST_MODIFIED, PRAGMA};
+use ::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, EXPIRES, HeaderName, HeaderValue, LAST_MODIFIED,
+    PRAGMA,
+};
 use bytes::Bytes;
 use muster_core::config::{GrayRule, Kind};
 use muster_protocols::http::reply::{Body, Reply};
@@ -58,6 +61,10 @@ pub(super) fn bare(found: &Found) -> Reply {
     headers.reserve(12);
     let kind = found.version().map(|version| version.kind).unwrap_or_default();
     headers.insert(CONTENT_TYPE, media_type(kind));
+    if matches!(kind, Kind::Html | Kind::Xml) {
+        // A browser would run the scripts of whoever published it, as a page of this node.
+        headers.insert(CONTENT_SECURITY_POLICY, const { HeaderValue::from_static("sandbox") });
+    }
     describe(headers, found);
     reply
 }
