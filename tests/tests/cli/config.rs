@@ -6,6 +6,8 @@ use muster_tests::process::Process;
 use muster_tests::wait::hold;
 use muster_tests::{Node, Request, eventually};
 use serde_json::Value;
+use std::fs::Permissions;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
 
 /// Runs `muster config` with these words: success, and what it wrote.
@@ -100,10 +102,34 @@ fn texts_are_searched_compared_and_carried_elsewhere() {
 }
 
 #[test]
+fn a_blank_is_not_everybody_and_an_unknown_type_is_not_text() {
+    let (node, file) = (Node::start(), tempfile::NamedTempFile::new().expect("a file"));
+    std::fs::write(file.path(), "a: 1").expect("written");
+    let path = file.path().to_str().expect("a path");
+    done(&node, &["set", "app.yaml", path, "--type", "yml"]);
+    let before = detail(&node);
+    assert_eq!(before["type"], "yaml");
+    std::fs::write(file.path(), "a: 2").expect("written");
+    for (words, why) in [
+        (["set", "app.yaml", path, "--for-ips=,"].as_slice(), "it is blank"),
+        (&["set", "app.yaml", path, "--for-tag="], "it is blank"),
+        (&["set", "app.yaml", path, "--for-labels= "], "it is blank"),
+        (&["delete", "app.yaml", "--gray="], "it is blank"),
+        (&["set", "app.yaml", path, "--type=ini"], "it is text, properties"),
+    ] {
+        let (good, said) = config(&node, words);
+        assert!(!good && said.contains(why), "{words:?}: {said}");
+    }
+    assert_eq!(detail(&node), before);
+}
+
+#[test]
 fn a_file_follows_a_configuration() {
     let (node, folder) = (Node::start(), tempfile::tempdir().expect("a folder"));
     let (source, copy) = (folder.path().join("source"), folder.path().join("copy"));
     let [source, copy] = [&source, &copy].map(|path| path.to_str().expect("a path"));
+    std::fs::write(copy, "a: 0").expect("written");
+    std::fs::set_permissions(copy, Permissions::from_mode(0o644)).expect("a mode");
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let words = ["config", "listen", "app.yaml", "--to", copy, "--once", "--server", &server];
     let mut listener = Process::start(Command::new(binary()).args(words), None);
@@ -117,6 +143,7 @@ fn a_file_follows_a_configuration() {
     let (status, said) = listener.finish(DEADLINE);
     assert!(status.success() && said.contains("app.yaml is not there"), "{said}");
     assert_eq!(std::fs::read_to_string(copy).expect("a copy"), "a: 1");
+    assert_eq!(std::fs::metadata(copy).expect("a copy").mode() & 0o777, 0o644, "others still read it");
 }
 
 #[test]

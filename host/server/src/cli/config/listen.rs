@@ -8,6 +8,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use serde_json::json;
 use std::io::Write;
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use std::time::Duration;
 pub(in crate::cli) struct Listen {
     #[command(flatten)]
     of: Of,
-    /// Write each new text into this file; whoever reads it finds the old or the new one, whole
+    /// Write each new text into this file; whoever reads it finds the old or the new one, whole. A file that is there keeps
+    /// its owner and mode; a new one is for this user alone
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
     /// End after the first change
@@ -79,7 +81,16 @@ async fn changed(of: &Of, md5: &str) -> Result<(), String> {
 fn write(file: &Path, text: &str) -> Result<(), String> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let written = tempfile::NamedTempFile::new_in(folder).and_then(|mut new| {
+        if let Ok(old) = std::fs::metadata(file) {
+            // The application that reads it is seldom the user that runs this. Only root may give a file away, and the group
+            // may still be one of this user's.
+            let _ = fchown(&new, Some(old.uid()), Some(old.gid()))
+                .or_else(|_| fchown(&new, None, Some(old.gid())));
+            new.as_file().set_permissions(old.permissions())?;
+        }
         new.write_all(text.as_bytes())?;
+        // Or a crash of the machine could leave the name with nothing under it.
+        new.as_file().sync_all()?;
         new.persist(file).map(drop).map_err(|error| error.error)
     });
     written.map_err(|error| format!("{}: {error}", file.display()))

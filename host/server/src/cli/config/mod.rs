@@ -37,7 +37,7 @@ pub(super) enum Command {
         #[command(flatten)]
         of: Of,
         /// Remove only the version for some clients that has this name; explain config lists them
-        #[arg(long, value_name = "VERSION")]
+        #[arg(long, value_name = "VERSION", value_parser = text::some)]
         gray: Option<String>,
     },
     /// List configurations

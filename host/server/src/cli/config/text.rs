@@ -4,6 +4,7 @@ use super::output::{Output, raw};
 use super::{Of, PATH, encoded, read};
 use crate::cli::node_api::{Headers, whole};
 use http::Method;
+use muster_core::config::{Kind, listed};
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -16,7 +17,7 @@ pub(in crate::cli) struct Set {
     #[arg(value_name = "FILE|-")]
     text: Option<PathBuf>,
     /// text, properties, yaml, json, xml, html or toml
-    #[arg(long = "type", value_name = "TYPE")]
+    #[arg(long = "type", value_name = "TYPE", value_parser = kind)]
     kind: Option<String>,
     /// What it is
     #[arg(long, value_name = "TEXT")]
@@ -28,14 +29,30 @@ pub(in crate::cli) struct Set {
     #[arg(long, value_name = "MD5")]
     cas: Option<String>,
     /// Only for the clients at these addresses, with commas between them
-    #[arg(long, value_name = "IPS", group = "whom")]
+    #[arg(long, value_name = "IPS", group = "whom", value_parser = some)]
     for_ips: Option<String>,
     /// Only for clients with this tag
-    #[arg(long, value_name = "TAG", group = "whom")]
+    #[arg(long, value_name = "TAG", group = "whom", value_parser = some)]
     for_tag: Option<String>,
     /// Only for clients whose connection has all of these labels, such as region=eu,zone=a
-    #[arg(long, value_name = "LABELS", group = "whom")]
+    #[arg(long, value_name = "LABELS", group = "whom", value_parser = some)]
     for_labels: Option<String>,
+}
+
+/// Nacos's word for a type. A node takes any other one for `text`, as Nacos does.
+fn kind(word: &str) -> Result<String, String> {
+    let kind =
+        Kind::of_name(&format!(".{word}")).ok_or("it is text, properties, yaml, json, xml, html or toml")?;
+    Ok(kind.word().to_owned())
+}
+
+/// Names some clients or their version. A node takes a blank, such as a variable that is not set, for everybody.
+pub(super) fn some(text: &str) -> Result<String, &'static str> {
+    if listed(text).is_empty() {
+        Err("it is blank: leave it out to mean everybody")
+    } else {
+        Ok(text.to_owned())
+    }
 }
 
 pub(super) async fn get(of: &Of, output: Output) -> Result<(), String> {
