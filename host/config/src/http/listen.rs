@@ -105,6 +105,16 @@ fn changed(lines: &[Line], outdated: &[usize]) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
+/// What a long poll for these lines is answered when all of them are out of date. For fuzzing, which has no socket.
+///
+/// # Errors
+/// What it is refused with.
+pub fn all_changed(lines: &str) -> Result<String, String> {
+    let lines = parse(lines).map_err(|error| error.text().into_owned())?;
+    let (lines, _): (Vec<_>, Vec<_>) = lines.into_iter().unzip();
+    Ok(changed(&lines, &(0..lines.len()).collect::<Vec<_>>()))
+}
+
 fn answer(changed: &str) -> Reply {
     let text = if changed.is_empty() { String::new() } else { format!("{changed}\n") };
     let mut reply = reply::json_body(Body::of(text));
@@ -177,11 +187,7 @@ pub(super) async fn v3_of_client(call: &Call<'_>) -> Outcome {
 mod tests {
     use super::*;
 
-    fn answered(text: &str) -> Result<String, String> {
-        let lines = parse(text).map_err(|error| error.text().into_owned())?;
-        let (lines, _): (Vec<_>, Vec<_>) = lines.into_iter().unzip();
-        Ok(changed(&lines, &(0..lines.len()).collect::<Vec<_>>()))
-    }
+    use super::all_changed as answered;
 
     #[test]
     fn c057_c058_c059_c060_c061_lines_are_answered_as_they_were_asked() {

@@ -16,6 +16,7 @@ mod v3;
 mod views;
 
 pub(crate) use ask::{NoLabels, gray_labels, kind};
+pub use listen::all_changed;
 
 use crate::{Configs, PublishError, ReadError};
 use ::http::StatusCode;
