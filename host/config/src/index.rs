@@ -1,9 +1,12 @@
 //! What there is, in memory, and who listens to what.
 
 use dashmap::DashMap;
-use muster_core::config::{Config, ConfigKey, Md5, Namespace, Over, Quota, Quotas, Reader, Scope, Search};
+use muster_core::config::{
+    Config, ConfigKey, Holding, Md5, Namespace, Over, Quota, Quotas, Reader, Scope, Search,
+};
 use muster_core::persist::{Change, Row, RowKey};
 use muster_raft::Follow;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -14,17 +17,25 @@ pub trait Listener: Send + Sync {
     /// `key` changed from `before` to `after`. Must not wait.
     fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>);
 
-    /// Who it is, and what it has of `key`.
-    fn shown(&self, key: &ConfigKey) -> Option<Listening>;
+    /// Whether this is its address.
+    fn is_at(&self, ip: &str) -> bool;
+
+    /// Who it is, and what it has of `key`, which is `config` now.
+    fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard>;
 }
 
-/// A listener as people see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listening {
+/// A client that listens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heard {
+    /// to this
+    pub key: ConfigKey,
     /// its address
     pub ip: String,
-    /// the MD5 that it said it has; blank for none
+    /// of the text that it said it has; blank for none
     pub md5: String,
+    /// how the text that it has stands to today's; none from a member of a release that does not say it
+    #[serde(default)]
+    pub holding: Option<Holding>,
 }
 
 /// Hears of a configuration that there is now, or no more.
@@ -205,17 +216,20 @@ impl Index {
     }
 
     /// Who listens to `key`.
-    pub fn listening(&self, key: &ConfigKey) -> Vec<Listening> {
-        let all = self.listeners.get(key);
-        all.map(|all| all.values().filter_map(|listener| listener.shown(key)).collect()).unwrap_or_default()
+    pub fn listening(&self, key: &ConfigKey) -> Vec<Heard> {
+        let (config, all) = (self.get(key), self.listeners.get(key));
+        let all = all.iter().flat_map(|all| all.values());
+        all.filter_map(|listener| listener.shown(key, config.as_deref())).collect()
     }
 
-    /// What the clients at `ip` listen to, with the MD5 that each has.
-    pub fn listening_from(&self, ip: &str) -> Vec<(ConfigKey, String)> {
+    /// What the clients at `ip` listen to.
+    pub fn listening_from(&self, ip: &str) -> Vec<Heard> {
         let mut found = Vec::new();
         for all in &self.listeners {
-            let shown = all.values().filter_map(|listener| listener.shown(all.key()));
-            found.extend(shown.filter(|shown| shown.ip == ip).map(|shown| (all.key().clone(), shown.md5)));
+            let there = all.values().filter(|listener| listener.is_at(ip));
+            found.extend(
+                there.filter_map(|listener| listener.shown(all.key(), self.get(all.key()).as_deref())),
+            );
         }
         found
     }

@@ -17,7 +17,7 @@ pub mod transfer;
 
 use ahead::Ahead;
 use index::seen;
-pub use index::{Index, Listener, Listening};
+pub use index::{Heard, Index, Listener};
 pub use poll::{Asker, Watched};
 
 use ::http::HeaderValue;
@@ -111,6 +111,16 @@ pub struct Author {
     pub user: Option<Box<str>>,
     /// the address
     pub ip: Box<str>,
+}
+
+impl Author {
+    /// Characters that are kept of a name. Source: Nacos `config_info.src_user`.
+    const LONGEST: usize = 128;
+
+    /// Of this name, as far as it is kept, at this address.
+    pub fn new(user: Option<&str>, ip: &str) -> Self {
+        Self { user: user.map(|user| user.chars().take(Self::LONGEST).collect()), ip: ip.into() }
+    }
 }
 
 /// A text to publish.

@@ -1,6 +1,6 @@
 //! Who listens to what, over all members.
 
-use crate::Index;
+use crate::{Heard, Index};
 use futures_util::future::join_all;
 use muster_cluster::{Links, Subject};
 use muster_core::cluster::NodeId;
@@ -25,29 +25,12 @@ pub enum Wanted {
     Client(String),
 }
 
-/// A client that listens.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heard {
-    /// to this
-    pub key: ConfigKey,
-    /// its address
-    pub ip: String,
-    /// of the text that it has; blank for none
-    pub md5: String,
-}
-
 impl Index {
     /// Who listens at this node.
     pub fn heard(&self, wanted: &Wanted) -> Vec<Heard> {
-        let mut heard: Vec<Heard> = match wanted {
-            Wanted::Config(key) => {
-                let listening = self.listening(key).into_iter();
-                listening.map(|shown| Heard { key: key.clone(), ip: shown.ip, md5: shown.md5 }).collect()
-            }
-            Wanted::Client(ip) => {
-                let from = self.listening_from(ip).into_iter();
-                from.map(|(key, md5)| Heard { key, ip: ip.clone(), md5 }).collect()
-            }
+        let mut heard = match wanted {
+            Wanted::Config(key) => self.listening(key),
+            Wanted::Client(ip) => self.listening_from(ip),
         };
         heard.truncate(MOST);
         heard

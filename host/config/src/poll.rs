@@ -1,7 +1,8 @@
 //! Long polls: a client says what it has, and is answered when that is out of date.
 
-use super::index::{Index, Listener, Listening};
-use muster_core::config::{Config, ConfigKey, Reader};
+use super::index::{Heard, Index, Listener};
+use muster_core::Millis;
+use muster_core::config::{Config, ConfigKey, Held, Reader};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -43,9 +44,22 @@ impl Listener for Poll {
         self.woken.notify_one();
     }
 
-    fn shown(&self, key: &ConfigKey) -> Option<Listening> {
-        let watched = self.watched.iter().find(|watched| watched.key == *key)?;
-        Some(Listening { ip: self.asker.ip.clone(), md5: watched.md5.clone() })
+    fn is_at(&self, ip: &str) -> bool {
+        self.asker.ip == ip
+    }
+
+    /// None where its text is stale: then it is being answered, and listens no more.
+    fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard> {
+        let md5 = &self.watched.iter().find(|watched| watched.key == *key)?.md5;
+        let reader = self.asker.reader();
+        let holding = Held::said(md5, config, reader, Millis::default()).judged(config, reader);
+        let ip = self.asker.ip.clone();
+        holding.stale_since.is_none().then(|| Heard {
+            key: key.clone(),
+            ip,
+            md5: md5.clone(),
+            holding: Some(holding),
+        })
     }
 }
 

@@ -1,7 +1,10 @@
 //! Configurations of several nodes: written to one, read from all, and still there afterwards.
 
+use muster_tests::node::binary;
+use muster_tests::process::run;
 use muster_tests::wait::hold;
 use muster_tests::{Clock, Cluster, Node, Request, encode, eventually};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -41,6 +44,11 @@ fn c073_c109_c110_c111_what_is_written_to_one_is_read_from_all_and_outlives_them
     let waiting = thread::spawn(move || http.send(&poll));
     let listeners = || cluster.node(1).get(format!("{V1}/listener?dataId=app&group=G")).body;
     eventually(SOON, || hold(listeners().contains("f97c5d29"), listeners));
+    let mut explain = Command::new(binary());
+    let another = format!("http://127.0.0.1:{}/nacos", cluster.node(0).port());
+    let said = run(explain.args(["explain", "listener", "127.0.0.1", "--server", &another]), SOON);
+    let row = said.lines().find(|line| line.starts_with("public")).unwrap_or_default();
+    assert!(row.split_whitespace().eq(["public", "G", "app", "formal", "formal", "-"]), "{said}");
     let clock = Clock::start();
     assert_eq!(publish(cluster.node(2), "app", "two"), 200);
     waiting.join().expect("an answer").is(200, "app%02G%01\n");

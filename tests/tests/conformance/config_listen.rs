@@ -225,6 +225,56 @@ fn c088_c091_a_client_that_never_registers_again_hears_of_every_change() {
 }
 
 #[test]
+fn a_client_is_stale_from_the_first_change_until_it_is_sent_its_text() {
+    let (client, id) = (client(), name("app"));
+    let held = || {
+        let of_config = format!("/nacos/v3/admin/muster/explain/config?dataId={id}&groupName=G");
+        let of_config = node().get(of_config).data()["listeners"][0].clone();
+        let all = node().get("/nacos/v3/admin/muster/explain/listener?ip=127.0.0.1").data();
+        let mut all = all["configs"].as_array().expect("a list").iter();
+        let of_client = all.find(|config| config["dataId"] == *id).expect("listened to");
+        let [held, same] =
+            [&of_config, of_client].map(|held| json!([held["version"], held["gets"], held["staleSince"]]));
+        assert_eq!(held, same);
+        held
+    };
+    let fetch = || ask(&client, "ConfigQueryRequest", &json!({"dataId": id, "group": "G"}));
+    publish(&id, "", "a");
+    listen(&client, &id, None, "0cc175b9c0f1b6a831c399e269772661");
+    assert_eq!(held(), json!(["", "", null]));
+
+    publish(&id, "", "b");
+    let stale = held();
+    assert!(stale[0].is_null() && stale[2].is_u64(), "{stale}");
+    publish(&id, "", "c");
+    listen(&client, &id, None, "0cc175b9c0f1b6a831c399e269772661");
+    assert_eq!(held(), stale, "since the first of them, also when it says again what it has");
+    fetch();
+    assert_eq!(held(), json!(["", "", null]), "though it has not registered again");
+
+    let beta = Request::new("POST", V1).header("betaIps", "127.0.0.1");
+    node().http().send(&beta.form(format!("dataId={id}&group=G&content=beta"))).is(200, "true");
+    let stale = held();
+    assert!(stale[0] == "" && stale[1] == "beta" && stale[2].is_u64(), "{stale}");
+    fetch();
+    assert_eq!(held(), json!(["beta", "beta", null]));
+    node().get("/nacos/v3/admin/muster/explain/listener?ip=orders").has(400, "'orders' is no IP address");
+}
+
+#[test]
+fn what_is_kept_of_a_listener_is_bounded() {
+    let (client, id) = (client(), name("app"));
+    listen(&client, &id, None, &"0".repeat(1 << 20));
+    assert_eq!(listeners(&id), json!({"127.0.0.1": "0".repeat(33)}));
+    let spelt = |spaces: usize| listen(&client, &id, Some(&format!("public{}", " ".repeat(spaces))), "");
+    assert_eq!(spelt(1_000)["errorCode"], 400);
+    assert_eq!(
+        [0, 1, 2, 3, 0].map(|spaces| spelt(spaces)["success"] == true),
+        [true, true, true, false, true]
+    );
+}
+
+#[test]
 fn c074_a_version_for_listed_addresses_ends_their_polls() {
     let id = name("app");
     publish(&id, "", "a");

@@ -69,10 +69,7 @@ pub(super) fn found(call: &Call<'_>, search: &Search) -> Vec<(ConfigKey, Arc<Con
 /// Who changes something: who he is, or whom he says he is where nobody has to show it.
 pub(super) fn author(call: &Call<'_>) -> Author {
     let user = call.who.name().or_else(|| call.params.get_any(&["src_user", "srcUser", "username"]));
-    Author {
-        user: user.map(|user| user.chars().take(128).collect::<String>().into()),
-        ip: call.client().into(),
-    }
+    Author::new(user, &call.client())
 }
 
 /// Publishes what the request holds, and says in a header of `answer` what is wrong with the text.

@@ -2,9 +2,10 @@
 
 use super::listen::heard;
 use super::{Call, ask};
+use crate::Heard;
 use crate::listening::Wanted;
 use arcstr::ArcStr;
-use muster_core::config::{Config, GrayRule, Reader, Version};
+use muster_core::config::{Config, GrayRule, Held, Holding, Reader, Version};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply;
@@ -13,11 +14,13 @@ use muster_protocols::later;
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 const V3: Family = Family::new(Generation::V3, Dialect::Envelope);
 
 pub(super) fn routes(table: &mut Routes<'_, super::Centre>) {
-    table.read(V3, GET, "/v3/admin/muster/explain/config", later!(explain));
+    table.read(V3, GET, "/v3/admin/muster/explain/config", later!(of_config));
+    table.read(V3, GET, "/v3/admin/muster/explain/listener", later!(of_listener));
 }
 
 /// A version, in the order in which they are tried.
@@ -49,14 +52,32 @@ impl Tried {
 
 /// A client that listens, and the version that it has.
 #[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
 struct Listens {
     ip: String,
-    md5: String,
-    /// none when it has none of today's
-    version: Option<String>,
-    /// since when it is out of date
-    stale_since: Option<u64>,
+    #[serde(flatten)]
+    holding: Holding,
+}
+
+/// A configuration that a client listens to, and the version that it has.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Listened<'a> {
+    namespace_id: &'a str,
+    group_name: &'a str,
+    data_id: &'a str,
+    #[serde(flatten)]
+    holding: Holding,
+}
+
+/// As the client's own member says it, who knows its tag and labels; by the address alone where that is of an older release.
+fn holding(call: &Call<'_>, heard: &Heard) -> Holding {
+    heard.holding.clone().unwrap_or_else(|| {
+        let configs = &call.app.configs;
+        let (config, reader) =
+            (configs.index().get(&heard.key), Reader { ip: &heard.ip, ..Reader::default() });
+        Held::said(&heard.md5, config.as_deref(), reader, configs.clock.date())
+            .judged(config.as_deref(), reader)
+    })
 }
 
 fn tried(config: &Config, reader: Reader<'_>) -> Vec<Tried> {
@@ -70,7 +91,7 @@ fn tried(config: &Config, reader: Reader<'_>) -> Vec<Tried> {
     gray.chain(formal).collect()
 }
 
-async fn explain(call: &Call<'_>) -> Outcome {
+async fn of_config(call: &Call<'_>) -> Outcome {
     let key = ask::key(call)?;
     let missing =
         || ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("there is no configuration {key}"));
@@ -92,22 +113,10 @@ async fn explain(call: &Call<'_>) -> Outcome {
     };
     let versions = tried(&config, reader);
     let (heard, silent) = heard(call, &Wanted::Config(key.clone())).await;
-    let mut listeners: Vec<Listens> = heard
-        .into_iter()
-        .filter(|heard| ip.is_none_or(|ip| ip == heard.ip))
-        .map(|heard| {
-            let has = versions.iter().find(|version| version.md5 == heard.md5);
-            let newest = || versions.iter().map(|version| version.modified).max();
-            let stale_since = if has.is_none() { newest() } else { None };
-            Listens {
-                ip: heard.ip,
-                md5: heard.md5,
-                version: has.map(|version| version.name.clone()),
-                stale_since,
-            }
-        })
-        .collect();
-    listeners.sort_by(|one, other| (&one.ip, &one.md5).cmp(&(&other.ip, &other.md5)));
+    let heard = heard.into_iter().filter(|heard| ip.is_none_or(|ip| ip == heard.ip));
+    let mut listeners: Vec<_> =
+        heard.map(|heard| Listens { holding: holding(call, &heard), ip: heard.ip }).collect();
+    listeners.sort_by(|one, other| (&one.ip, &one.holding.md5).cmp(&(&other.ip, &other.holding.md5)));
     let sees = config.visible(reader).map(|visible| visible.name().to_owned());
     reply::data(&json!({
         "namespaceId": key.namespace(),
@@ -121,4 +130,21 @@ async fn explain(call: &Call<'_>) -> Outcome {
         "listeners": listeners,
         "silentMembers": silent,
     }))
+}
+
+/// What the clients at an address listen to, as far as whoever asks may see it.
+async fn of_listener(call: &Call<'_>) -> Outcome {
+    let ip = call.params.required("ip")?;
+    let address: IpAddr = ip.parse().map_err(|_| ApiError::illegal(format!("'{ip}' is no IP address")))?;
+    let ip = address.to_canonical().to_string();
+    let (mut heard, silent) = heard(call, &Wanted::Client(ip.clone())).await;
+    heard.retain(|heard| call.sees(&heard.key));
+    heard.sort_by(|one, other| (&one.key, &one.md5).cmp(&(&other.key, &other.md5)));
+    let listened = heard.iter().map(|heard| Listened {
+        namespace_id: heard.key.namespace(),
+        group_name: heard.key.group(),
+        data_id: heard.key.data_id(),
+        holding: holding(call, heard),
+    });
+    reply::data(&json!({"ip": ip, "configs": listened.collect::<Vec<_>>(), "silentMembers": silent}))
 }

@@ -3,8 +3,8 @@
 use super::Call;
 use super::ask;
 use super::text::not_kept;
-use crate::listening::{Heard, Wanted};
-use crate::{Asker, Watched};
+use crate::listening::Wanted;
+use crate::{Asker, Heard, Watched};
 use ::http::header::{HeaderName, HeaderValue};
 use muster_core::config::ConfigKey;
 use muster_core::ids::PUBLIC;

@@ -166,12 +166,12 @@ impl Config {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::super::{Kind, Md5};
     use super::*;
     use crate::time::Millis;
 
-    fn version(byte: u8) -> Version {
+    pub(in crate::config) fn version(byte: u8) -> Version {
         Version {
             md5: Md5([byte; 16]),
             size: 1,

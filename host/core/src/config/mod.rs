@@ -5,6 +5,7 @@
 
 mod act;
 mod gray;
+mod holding;
 mod key;
 mod limits;
 mod quota;
@@ -14,6 +15,7 @@ mod syntax;
 
 pub use act::{Act, Edit, NamespaceAct, Pieces};
 pub use gray::{BETA, Gray, GrayRule, Reader, Visible};
+pub use holding::{Held, Holding};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
 pub use limits::{Unfit, check};
 pub use quota::{Over, Quota, Quotas, Scope};

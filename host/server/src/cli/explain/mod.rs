@@ -30,6 +30,10 @@ pub(super) enum Command {
     /// The versions in the order in which they are tried, and the clients that listen, over all members, each with the version
     /// that it has. Example: muster explain config app.yaml --ip 10.0.0.9
     Config(config::Config),
+    /// Which configurations a client listens to, and which of them it has out of date
+    ///
+    /// Of all clients at an address, over all members. Example: muster explain listener 10.0.0.9
+    Listener(config::Listener),
 }
 
 /// Which service, where.
@@ -109,6 +113,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
             (of, data, subscriber::as_text)
         }
         Command::Config(config) => return config::run(&config),
+        Command::Listener(listener) => return config::run_listener(&listener),
     };
     if of.json {
         print_line(&pretty(&data));

@@ -1,0 +1,287 @@
+//! `ConfigBatchListenRequest`: connections that listen to configurations, and telling them of changes.
+//! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
+
+use super::{Listeners, Named, TRIES, invalid, reader};
+use crate::{Heard, Index, Listener, seen};
+use arcstr::ArcStr;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use muster_base::clock::Clock;
+use muster_core::config::{Config, ConfigKey, GrayRule, Held, LONGEST_GRAY_TAG, Md5, Reader};
+use muster_protocols::grpc::{
+    Ask, Connection, Failure, Module, Outcome, Question, Refusal, asked, codes, lenient,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+/// Configurations that one connection may listen to. Source: SDKs open another connection for every 3,000.
+const MOST: usize = 20_000;
+/// Spellings of the namespace of one of them (blank, `public`, with space around it), and the bytes of each: all are kept, and
+/// each is told by itself.
+const MOST_SPELLINGS: usize = 4;
+const LONGEST_SPELLING: usize = 128;
+
+/// `ConfigBatchListenRequest`.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Listen {
+    #[serde(deserialize_with = "lenient::yes")]
+    listen: bool,
+    config_listen_contexts: Vec<Context>,
+}
+
+impl Default for Listen {
+    fn default() -> Self {
+        Self { listen: true, config_listen_contexts: Vec::new() }
+    }
+}
+
+/// A configuration that a client has.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Context {
+    #[serde(flatten)]
+    named: Named,
+    #[serde(deserialize_with = "lenient::text")]
+    md5: String,
+}
+
+impl Context {
+    /// None where it is blank.
+    fn tenant(&self) -> Option<&str> {
+        Some(self.named.tenant.as_str()).filter(|tenant| !tenant.trim().is_empty())
+    }
+
+    fn key(&self) -> Result<ConfigKey, Refusal> {
+        let key = self.named.named()?;
+        if self.tenant().is_some_and(|tenant| tenant.len() > LONGEST_SPELLING) {
+            return Err(Refusal::Own(invalid("the tenant has too much space around it")));
+        }
+        Ok(key)
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Changed<'a> {
+    changed_configs: Vec<Place<'a>>,
+}
+
+/// A configuration as the client itself named it (C-083).
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Place<'a> {
+    group: &'a str,
+    data_id: &'a str,
+    tenant: &'a str,
+}
+
+/// `ConfigBatchListenRequest`: registers before it compares, so that no change falls in between.
+pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome {
+    let Listen { listen, config_listen_contexts: contexts } = request;
+    let keys = contexts.iter().map(|context| Ok((context, context.key()?)));
+    let keys: Vec<(&Context, ConfigKey)> = keys.collect::<Result<_, Refusal>>()?;
+    // Nothing is said of what the client may not read: to him it never changes.
+    let (allowed, others): (Vec<_>, Vec<_>) =
+        keys.into_iter().partition(|(_, key)| !listen || ask.allow(key).is_ok());
+    if let (true, Some((_, first))) = (allowed.is_empty(), others.first()) {
+        ask.allow(first)?;
+    }
+    let (connection, index) = (ask.connection, ask.app.configs.index());
+    let new = || Subscriber::new(index, connection, ask.app.clock.clone());
+    let listener = ask.app.subscribers.entry(connection.id.clone()).or_insert_with(new).clone();
+    // A longer one fits no version.
+    let tag = ask.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(LONGEST_GRAY_TAG).is_none());
+    let (reader, kept_tag) = (Reader { tag, ..reader(connection) }, tag.map(ArcStr::from));
+    let mut changed = Vec::new();
+    for (context, key) in allowed {
+        if !listen {
+            listener.leave(index, &key);
+            continue;
+        }
+        let held = Held::said(&context.md5, index.get(&key).as_deref(), reader, ask.app.clock.date());
+        let (tenant, said) = (context.tenant().map(Into::into), held.md5().clone());
+        if !listener.join(index, &key, Registered { tenant, tag: kept_tag.clone(), said, held }) {
+            let text = format!(
+                "a connection listens to {MOST} configurations at most, each in {MOST_SPELLINGS} spellings"
+            );
+            return Err(Refusal::Own(Failure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
+        }
+        if index.md5(&key, reader) != context.md5 {
+            let Named { group, data_id, tenant, .. } = &context.named;
+            changed.push(Place { group, data_id, tenant });
+        }
+    }
+    if connection.is_over() {
+        // It ended meanwhile, perhaps before there was anything to forget.
+        ask.app.goes(connection, false).await;
+    }
+    Ok(ask.reply(Changed { changed_configs: changed }))
+}
+
+/// A connection that listens.
+pub(super) struct Subscriber {
+    number: u64,
+    connection: Weak<Connection>,
+    clock: Clock,
+    registered: Mutex<HashMap<ConfigKey, Vec<Registered>>>,
+}
+
+impl std::fmt::Debug for Subscriber {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Subscriber").field("number", &self.number).finish_non_exhaustive()
+    }
+}
+
+/// A configuration as the client wrote it.
+struct Registered {
+    /// none when it was blank; a client looks for what it is told under the name that it gave (C-085, C-086)
+    tenant: Option<ArcStr>,
+    /// in the header of its request
+    tag: Option<ArcStr>,
+    /// the MD5 that it registered with, which is what Nacos's calls show
+    said: ArcStr,
+    /// that, or what it was sent since: some clients never register again (C-091)
+    held: Held,
+}
+
+impl Registered {
+    fn reader<'a>(&'a self, connection: &'a Connection) -> Reader<'a> {
+        Reader { tag: self.tag.as_deref(), ..reader(connection) }
+    }
+}
+
+impl Subscriber {
+    fn new(index: &Index, connection: &Arc<Connection>, clock: Clock) -> Arc<Self> {
+        let connection = Arc::downgrade(connection);
+        Arc::new(Self { number: index.draw(), connection, clock, registered: Mutex::default() })
+    }
+
+    fn registered(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<Registered>>> {
+        self.registered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// False when it listens to as much as it may.
+    fn join(self: &Arc<Self>, index: &Index, key: &ConfigKey, mut new: Registered) -> bool {
+        let mut registered = self.registered();
+        if registered.len() >= MOST && !registered.contains_key(key) {
+            return false;
+        }
+        let names = registered.entry(key.clone()).or_default();
+        let before = names.extract_if(.., |name| name.tenant == new.tenant).next();
+        if let Some(before) = before.filter(|before| before.held.md5() == new.held.md5()) {
+            // It knows since when.
+            new.held = before.held;
+        }
+        if names.len() == MOST_SPELLINGS {
+            return false;
+        }
+        names.reserve_exact(1); // hardly ever a second one
+        names.push(new);
+        drop(registered);
+        index.listen(key, self.number, self.clone());
+        true
+    }
+
+    /// It is answered with this text of `key`, or that there is none.
+    pub(super) fn is_sent(&self, key: &ConfigKey, md5: Option<Md5>) {
+        for name in self.registered().get_mut(key).into_iter().flatten() {
+            name.held = Held::sent(md5, self.clock.date());
+        }
+    }
+
+    fn leave(&self, index: &Index, key: &ConfigKey) {
+        self.registered().remove(key);
+        index.leave(key, self.number);
+    }
+
+    /// Its connection has ended.
+    pub(super) fn leave_all(&self, index: &Index) {
+        let registered = std::mem::take(&mut *self.registered());
+        registered.keys().for_each(|key| index.leave(key, self.number));
+    }
+}
+
+impl Listener for Subscriber {
+    /// What the client registered with does not count: it may not register again after each change (C-091).
+    fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>) {
+        let Some(connection) = self.connection.upgrade() else { return };
+        // The tag of a client comes with its requests: whoever may have one is told of changes for any.
+        let is_same = |tag: Option<&str>| {
+            let reader = Reader { tag, ..reader(&connection) };
+            seen(before, reader) == seen(after, reader)
+        };
+        let tags = [before, after].into_iter().flatten().flat_map(|config| config.gray.values());
+        let tags = tags.filter_map(|gray| match &gray.rule {
+            GrayRule::Tag(tag) => Some(&**tag),
+            GrayRule::Beta(_) | GrayRule::Labels(_) => None,
+        });
+        if is_same(None) && tags.map(Some).all(is_same) {
+            return;
+        }
+        let may_hear = connection.may_hear_of(key);
+        for name in self.registered().get_mut(key).into_iter().flatten() {
+            name.held.outlives(seen(before, name.reader(&connection)), self.clock.date());
+            if may_hear {
+                let (tenant, clock) = (name.tenant.clone(), self.clock.clone());
+                connection
+                    .ask(self.clock.now(), Arc::new(Notice { key: key.clone(), tenant, tries: 1, clock }));
+            }
+        }
+    }
+
+    fn is_at(&self, ip: &str) -> bool {
+        self.connection.upgrade().is_some_and(|connection| connection.ip == ip)
+    }
+
+    fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard> {
+        let (connection, registered) = (self.connection.upgrade()?, self.registered());
+        let name = registered.get(key)?.first()?;
+        let holding = Some(name.held.judged(config, name.reader(&connection)));
+        Some(Heard { key: key.clone(), ip: connection.ip.to_string(), md5: name.said.to_string(), holding })
+    }
+}
+
+/// `ConfigChangeNotifyRequest`: something changed, and the client is to ask what.
+#[derive(Clone)]
+struct Notice {
+    key: ConfigKey,
+    /// as the client wrote it
+    tenant: Option<ArcStr>,
+    /// how often it was sent
+    tries: u8,
+    clock: Clock,
+}
+
+/// What it says.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Noticed<'a> {
+    data_id: &'a str,
+    group: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<&'a str>,
+}
+
+impl std::fmt::Debug for Notice {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Notice").field("key", &self.key).finish_non_exhaustive()
+    }
+}
+
+impl Question for Notice {
+    fn framed(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
+        let (data_id, group) = (self.key.data_id(), self.key.group());
+        let noticed = Noticed { data_id, group, tenant: self.tenant.as_deref() };
+        (asked("ConfigChangeNotifyRequest", "config", id, &noticed), Bytes::new())
+    }
+
+    /// It is sent again, until that was done often enough.
+    fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
+        if self.tries < TRIES {
+            by.ask(self.clock.now(), Arc::new(Self { tries: self.tries + 1, ..Self::clone(&self) }));
+        }
+        Box::pin(std::future::ready(()))
+    }
+}

@@ -1,0 +1,138 @@
+//! Which text a client has, and since when that is not the one it would get.
+
+use super::{Config, Md5, Reader};
+use crate::time::Millis;
+use arcstr::ArcStr;
+use serde::{Deserialize, Serialize};
+
+/// Characters that are kept of what a client calls an MD5: one more than an MD5 has, so that no longer word becomes one.
+const LONGEST: usize = 33;
+
+/// The text that a client has of a configuration, as far as a node can know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// blank for none
+    md5: ArcStr,
+    /// when it became stale, if it is
+    since: Millis,
+}
+
+/// A client's text beside today's versions. Versions have their names; that of the formal one is blank.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Holding {
+    /// of the text; blank for none
+    pub md5: ArcStr,
+    /// the version that has this text, if any
+    pub version: Option<String>,
+    /// the version that the client would get, if any
+    pub gets: Option<String>,
+    /// since when the two differ, since the Unix epoch; none for a client that is current
+    pub stale_since: Option<Millis>,
+}
+
+impl Held {
+    /// What `reader` says it has, at the date `now`. If that is stale, all that is known is that it was no later than when the
+    /// version came that it would get.
+    pub fn said(md5: &str, config: Option<&Config>, reader: Reader<'_>, now: Millis) -> Self {
+        let gets = config.and_then(|config| config.visible(reader));
+        let end = md5.char_indices().nth(LONGEST).map_or(md5.len(), |(at, _)| at);
+        Self { md5: md5[..end].into(), since: gets.map_or(now, |gets| gets.version().modified) }
+    }
+
+    /// What a client was sent at the date `now`.
+    pub fn sent(md5: Option<Md5>, now: Millis) -> Self {
+        Self { md5: md5.map(|md5| md5.to_string().into()).unwrap_or_default(), since: now }
+    }
+
+    /// Its MD5; blank for none.
+    pub const fn md5(&self) -> &ArcStr {
+        &self.md5
+    }
+
+    /// What the client would get was `before` until the date `now`.
+    pub fn outlives(&mut self, before: Option<Md5>, now: Millis) {
+        if self.is(before) {
+            self.since = now;
+        }
+    }
+
+    /// How it stands to `config`, for `reader`.
+    pub fn judged(&self, config: Option<&Config>, reader: Reader<'_>) -> Holding {
+        let gets = config.and_then(|config| config.visible(reader));
+        let own = gets.map(|gets| (gets.name(), gets.version()));
+        let formal = config.and_then(|config| Some(("", config.formal.as_ref()?)));
+        let gray = config.into_iter().flat_map(|config| &config.gray);
+        // Its own first: two versions may have the same text.
+        let mut all = own.into_iter().chain(formal).chain(gray.map(|(name, gray)| (&**name, &gray.version)));
+        Holding {
+            md5: self.md5.clone(),
+            version: all.find(|(_, version)| self.is(Some(version.md5))).map(|(name, _)| name.to_owned()),
+            gets: own.map(|(name, _)| name.to_owned()),
+            stale_since: (!self.is(own.map(|(_, version)| version.md5))).then_some(self.since),
+        }
+    }
+
+    fn is(&self, md5: Option<Md5>) -> bool {
+        md5.map_or(self.md5.is_empty(), |md5| self.md5.parse() == Ok(md5))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::gray::tests::version;
+    use crate::config::{Gray, GrayRule, Version};
+
+    /// Whose formal text, and that for 127.0.0.2, are of these bytes, each published at that date.
+    fn config(formal: u8, beta: Option<u8>) -> Config {
+        let at = |byte: u8| Version { modified: Millis(byte.into()), ..version(byte) };
+        let beta = beta.map(|byte| Gray { rule: GrayRule::beta("127.0.0.2").unwrap(), version: at(byte) });
+        let gray = beta.into_iter().map(|gray| (gray.rule.name().into(), gray)).collect();
+        Config { id: 1, created: Millis(0), formal: Some(at(formal)), gray, appended: vec![] }
+    }
+
+    fn md5(byte: u8) -> Md5 {
+        version(byte).md5
+    }
+
+    #[test]
+    fn a_client_is_stale_from_the_first_change_that_it_has_not_followed() {
+        let reader = Reader::default();
+        let mut held = Held::said(&md5(1).to_string(), Some(&config(1, None)), reader, Millis(10));
+        let stale = |held: &Held, formal| held.judged(Some(&config(formal, None)), reader).stale_since;
+        assert_eq!(stale(&held, 1), None);
+        held.outlives(Some(md5(1)), Millis(20));
+        held.outlives(Some(md5(2)), Millis(30));
+        assert_eq!((stale(&held, 3), stale(&held, 1)), (Some(Millis(20)), None));
+        assert_eq!(stale(&Held::sent(Some(md5(3)), Millis(40)), 3), None);
+    }
+
+    #[test]
+    fn the_formal_text_is_stale_for_whom_there_is_another() {
+        let judged = |config: &Config, ip| {
+            let reader = Reader { ip, ..Reader::default() };
+            let holding = Held::said(&md5(1).to_string(), Some(config), reader, Millis(10));
+            let Holding { version, gets, stale_since, .. } = holding.judged(Some(config), reader);
+            (version.unwrap(), gets.unwrap(), stale_since)
+        };
+        assert_eq!(judged(&config(1, Some(2)), "127.0.0.1"), ("".into(), "".into(), None));
+        assert_eq!(judged(&config(1, Some(2)), "127.0.0.2"), ("".into(), "beta".into(), Some(Millis(2))));
+        assert_eq!(judged(&config(1, Some(1)), "127.0.0.2"), ("beta".into(), "beta".into(), None));
+    }
+
+    #[test]
+    fn to_have_nothing_is_current_where_there_is_nothing() {
+        let stale = |md5: &str, config: Option<&Config>| {
+            Held::said(md5, config, Reader::default(), Millis(10))
+                .judged(config, Reader::default())
+                .stale_since
+        };
+        assert_eq!((stale("", None), stale("", Some(&config(1, None)))), (None, Some(Millis(1))));
+        assert_eq!(stale(&md5(1).to_string(), None), Some(Millis(10)));
+        let long = format!("{}{}", md5(1), "é".repeat(1_000));
+        assert_eq!(stale(&format!("{}00", md5(1)), Some(&config(1, None))), Some(Millis(1)));
+        assert_eq!(stale(&long, Some(&config(1, None))), Some(Millis(1)));
+        assert!(Held::said(&long, None, Reader::default(), Millis(0)).md5().len() < 200);
+    }
+}
