@@ -104,7 +104,7 @@ fn a_long_text_holds_up_no_other_write() {
         load.proceeds();
         for letter in ["x", "y"] {
             let form = format!("dataId={}&group=G&content={}", name("long"), letter.repeat(10 << 20));
-            let request = Request::new("POST", "/nacos/v1/cs/configs").form(form);
+            let request = Request::new("POST", "/nacos/v1/cs/configs").form(form).held();
             cluster.node(leads).http().send(&request).is(200, "true");
         }
         let silence = load.silence();
