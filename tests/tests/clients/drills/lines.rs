@@ -92,8 +92,8 @@ fn a_member_behind_a_slow_line_catches_up() {
     });
 }
 
-/// Others go between its pieces. Most of what they wait is the one disk that all three write to: 1.0 to 2.2 s, with nodes that
-/// are built unoptimised.
+/// Others go between its pieces. Most of what they wait is the one disk that all three write to: 1.0 to 2.2 s with nodes that
+/// are built unoptimised, and up to 4 s on slow cores.
 #[test]
 fn a_long_text_holds_up_no_other_write() {
     drill("publish 10 MB behind lines of 10 MB a second", three("10000"), &[], |cluster, load| {
@@ -109,7 +109,7 @@ fn a_long_text_holds_up_no_other_write() {
         }
         let silence = load.silence();
         others.iter().for_each(|slow| cluster.throttle(*slow, None));
-        assert!(silence < Duration::from_secs(3), "no durable write for {silence:?}");
+        assert!(silence < Duration::from_secs(5), "no durable write for {silence:?}");
     });
 }
 
