@@ -11,6 +11,7 @@
 //! 2. The proposer takes all that wait (up to 512) as one log entry. openraft 0.9 does one append per write
 //!    and waits for it, so this is where writes come to share an fsync (group commit).
 //! 3. The entry is appended to the log: one transaction, **durable** (fsync). With one voter this commits it.
+//!    Meanwhile another thread works out what it will do, and keeps that to itself (`apply`).
 //! 4. The entry is applied: rows and the id of the last applied entry change together, in memory. What many entries have
 //!    changed is written in one transaction (`late`), **not durable** by itself (no fsync).
 //! 5. The changes are sent to the channel, in log order, waiting for room; then the proposers are answered.
@@ -71,6 +72,7 @@
 //!   cannot decode.
 //! - A snapshot is a file that is made, sent and installed row by row, whatever its size.
 
+mod apply;
 pub mod backup;
 mod behalf;
 mod candidacy;

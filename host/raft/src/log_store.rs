@@ -4,6 +4,7 @@
 //! fsync. Purging is not: the prefix rule (see [`db`](crate::db)) makes sure that a purged entry is gone only
 //! together with what replaced it.
 
+use crate::apply::Applier;
 use crate::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
 use crate::recent::Recent;
 use crate::records::{EntryRecord, LogIdRecord, VoteRecord};
@@ -40,10 +41,11 @@ pub(crate) struct LogStore {
     /// whether they include the entries that were there before this
     is_measured: Arc<AtomicBool>,
     recent: Arc<Recent>,
+    applier: Applier,
 }
 
 impl LogStore {
-    pub(crate) fn new(db: Arc<Db>) -> Self {
+    pub(crate) fn new(db: Arc<Db>, applier: Applier) -> Self {
         Self {
             db,
             committed: Arc::default(),
@@ -51,6 +53,7 @@ impl LogStore {
             sizes: Arc::default(),
             is_measured: Arc::default(),
             recent: Arc::default(),
+            applier,
         }
     }
 
@@ -173,8 +176,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let committed = self.unwritten_commit();
-        let written = self.write(move |txn| insert(txn, entries, committed)).await;
+        let (committed, first) = (self.unwritten_commit(), entries.first().cloned());
+        let written = self.write(move |txn| insert(txn, entries, committed));
+        // The disk first: where the two share a core, the other one has it while the disk is waited for.
+        let speculated = async { first.map(|entry| self.applier.speculate(entry)) };
+        let (written, _) = tokio::join!(biased; written, speculated);
         let written = written.map_err(|error| StorageIOError::write_logs(any(&error)))?;
         self.sizes.append(written.iter().map(|(entry, bytes)| (entry.log_id.index, *bytes)).collect());
         self.recent.append(written);

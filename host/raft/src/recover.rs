@@ -1,11 +1,11 @@
 //! What happens to the file before Raft starts on it.
 
+use crate::apply::apply;
 use crate::db::{Db, DbError, get_meta, put_meta};
 use crate::feed::{Committed, Feed};
 use crate::initial::InitialRows;
 use crate::log_store::{entries, log_state};
 use crate::records::{AppliedRecord, LogIdRecord, MembershipRecord, VoteRecord};
-use crate::state_machine::apply;
 use crate::tables::meta;
 use openraft::EntryPayload;
 use redb::Durability;
@@ -58,7 +58,7 @@ pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<Committed>, DbEr
         let portion = db.read(|txn| entries(txn, range, PORTION))?;
         let Some(last) = portion.last().map(|entry| entry.log_id.index) else { break };
         tracing::info!(from = next, to = last, "applying log entries again");
-        committed.extend(apply(db, portion, &|_| true)?.committed);
+        committed.extend(apply(db, portion)?.committed);
         next = last + 1;
     }
     Ok(committed)

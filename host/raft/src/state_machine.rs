@@ -1,25 +1,21 @@
-//! The rows: applying committed entries to them, and their snapshots.
-//!
-//! Entries that openraft hands over together are applied together: the rows and the id of the last applied entry change at
-//! once, in memory ([`late`](crate::late)) and later in the file, so that no entry is ever applied twice or half. None of that is
-//! durable by itself (no second fsync): should a crash take it back, then the id goes back with the rows and the entries, which
-//! are durable in the log, are applied again.
+//! The rows as openraft sees them: it hands committed entries over ([`apply`](crate::apply)), and makes and installs snapshots.
 
+use crate::apply::Applier;
 use crate::conduct::Conduct;
 use crate::db::{Db, DbError, TxnError, View, blocking, get_meta};
 use crate::db_error::broken;
 use crate::feed::{Committed, Feed, Publisher};
 use crate::identity;
-use crate::quarantine::{self, Quarantined};
-use crate::records::{AppliedRecord, SnapshotRecord, StoredMembershipRecord};
-use crate::rows::{self, FileRows, OpenRows, change_of, key_of};
+use crate::quarantine;
+use crate::records::{AppliedRecord, SnapshotRecord};
+use crate::rows::{self, FileRows, change_of, key_of};
 use crate::snapshot;
 use crate::tables::{ROWS, meta};
 use crate::types::{
-    Applied, Batch, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
+    Applied, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership, TypeConfig,
 };
-use muster_core::persist::{Change, RowKey};
+use muster_core::persist::Change;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use redb::{Durability, ReadableTable, WriteTransaction};
@@ -32,21 +28,11 @@ use tokio::sync::mpsc;
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
     db: Arc<Db>,
+    applier: Applier,
     publisher: Publisher,
     conduct: Arc<Conduct>,
     /// closed once nothing is applied or published any more
     _alive: mpsc::Sender<()>,
-}
-
-/// What applying entries came to.
-#[derive(Debug, Default)]
-pub(crate) struct Outcome {
-    /// an answer for each entry
-    applied: Vec<Applied>,
-    /// the entries that changed something
-    pub(crate) committed: Vec<Committed>,
-    /// the commands that were passed over
-    quarantined: Vec<Quarantined>,
 }
 
 impl StateMachine {
@@ -57,7 +43,13 @@ impl StateMachine {
         conduct: Arc<Conduct>,
     ) -> (Self, mpsc::Receiver<()>) {
         let (alive, ended) = mpsc::channel(1);
-        (Self { db, publisher, conduct, _alive: alive }, ended)
+        let applier = Applier::new(db.clone(), publisher.feed().clone());
+        (Self { db, applier, publisher, conduct, _alive: alive }, ended)
+    }
+
+    /// For the log, which shows it the entries that it is about to write.
+    pub(crate) fn applier(&self) -> Applier {
+        self.applier.clone()
     }
 }
 
@@ -80,9 +72,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(Vec::new()) };
         let level = entries.iter().map(level).max().unwrap_or_default();
-        let feed = self.publisher.feed().clone();
-        let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants(key))).await;
-        let outcome = outcome.map_err(|error| {
+        let outcome = self.applier.apply(entries).await.map_err(|error| {
             tracing::error!(index = first.index, %error, "committed entries cannot be applied");
             StorageIOError::apply(first, any(&error))
         })?;
@@ -192,90 +182,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         tracing::info!(snapshot = %record.id, bytes = record.bytes, "snapshot made");
         Ok(snapshot_of((record, file)))
     }
-}
-
-/// Whether somebody hears of a row. Changes of all others are dropped at once, and the next command has their memory.
-type Heard<'a> = &'a dyn Fn(&RowKey) -> bool;
-
-/// Applies `entries` together, and tells of those that cannot be.
-pub(crate) fn apply(db: &Arc<Db>, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Outcome, DbError> {
-    let outcome = apply_all(db, entries, heard)?;
-    if !outcome.quarantined.is_empty() {
-        quarantine::report(&outcome.quarantined);
-        db.count_quarantined()?;
-    }
-    Ok(outcome)
-}
-
-fn apply_all(db: &Arc<Db>, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Outcome, DbError> {
-    let turn = db.turn();
-    let mut memberships = Vec::new();
-    let (outcome, new) = db.rows(|latest| {
-        let mut outcome = Outcome::default();
-        let mut state = latest.applied()?;
-        let mut rows = OpenRows::new(latest);
-        for entry in entries {
-            state.last = Some(entry.log_id.into());
-            let (applied, changes) = match entry.payload {
-                EntryPayload::Blank => Default::default(),
-                EntryPayload::Normal(batch) => {
-                    run(&mut rows, entry.log_id.index, &batch, heard, &mut outcome.quarantined)?
-                }
-                EntryPayload::Membership(membership) => {
-                    let after = StoredMembershipRecord::new(entry.log_id, &membership);
-                    let before = std::mem::replace(&mut state.membership, after.clone());
-                    memberships.push((before, after, entry.log_id.index));
-                    Default::default()
-                }
-            };
-            outcome.applied.push(applied);
-            if !changes.is_empty() {
-                outcome.committed.push(Committed { index: entry.log_id.index, changes });
-            }
-        }
-        Ok((outcome, rows.finish(state)?))
-    })?;
-    if memberships.is_empty() && outcome.quarantined.is_empty() {
-        db.apply(&turn, new)?;
-    } else {
-        db.write_late(&turn, Some(new), |txn| {
-            for (before, after, index) in &memberships {
-                identity::retire(txn, before.membership(), after.membership(), *index)?;
-            }
-            quarantine::put(txn, &outcome.quarantined)
-        })?;
-    }
-    Ok(outcome)
-}
-
-/// Runs the commands of the entry at `index`, in order: each sees what those before it have written. One that cannot
-/// be run is passed over, and goes to `quarantined`.
-fn run(
-    rows: &mut OpenRows<'_>,
-    index: u64,
-    batch: &Batch,
-    heard: Heard<'_>,
-    quarantined: &mut Vec<Quarantined>,
-) -> Result<(Applied, Vec<Change>), TxnError> {
-    let mut applied = Applied::default();
-    let mut all = Vec::new();
-    for (number, encoded) in batch.commands.iter().enumerate() {
-        let ran = match encoded.decode() {
-            Ok(command) => rows.run(&command)?,
-            Err(error) => Err(format!("this release does not know it: {error}")),
-        };
-        applied.replies.push(match ran {
-            Ok((reply, changes)) => {
-                all.extend(changes.into_iter().filter(|change| heard(&change.key)));
-                Ok(reply)
-            }
-            Err(reason) => {
-                quarantined.push(Quarantined::new(index, number, encoded, reason.clone()));
-                Err(reason)
-            }
-        });
-    }
-    Ok((applied, all))
 }
 
 /// Replaces all rows by those of a snapshot from another node; says what changes by that, to those who hear of it. Rows are

@@ -43,7 +43,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for InTempDir {
         let publisher = Publisher::new(nobody(), None);
         let conduct = Arc::new(Conduct::new(&directory.path().join("muster.redb"), true));
         let (rows, _) = StateMachine::new(db.clone(), publisher, conduct);
-        Ok((directory, LogStore::new(db), rows))
+        Ok((directory, LogStore::new(db, rows.applier()), rows))
     }
 }
 
