@@ -166,7 +166,8 @@ impl Index {
             .filter(|config| search.wants(config.key(), config.value()))
             .map(|config| (config.key().clone(), config.value().clone()))
             .collect();
-        found.sort_by_key(|(_, config)| config.id);
+        // Each id is somewhere else in memory.
+        found.sort_by_cached_key(|(_, config)| config.id);
         found
     }
 

@@ -25,7 +25,7 @@ use md5::{Digest, Md5 as Hasher};
 use muster_base::clock::Clock;
 use muster_core::config::{
     Act, Config, ConfigKey, Edit, Given, GrayRule, Keep, Kind, Md5, Namespace, NamespaceAct, Over, Past,
-    Quota, Reader, Scope, Search, SyntaxCheck, SyntaxRules, Unfit, Version, check,
+    Pattern, Quota, Reader, Scope, Search, SyntaxCheck, SyntaxRules, Unfit, Version, check,
 };
 use muster_core::persist::{Command, Reply, Row, RowKey};
 use muster_raft::{GetError, PastPage, ProposeError, Store};
@@ -211,6 +211,8 @@ const LONG: usize = 64 << 10;
 /// Times that a text is read again when it has changed meanwhile, and the pause in between.
 const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(2);
+/// Texts that are searched at a time: a search that nobody waits for any more ends after so many.
+const SEARCHED: usize = 256;
 
 impl Configs {
     /// Over `index`, which follows `store`.
@@ -453,6 +455,25 @@ impl Configs {
     /// All that `search` wants, by their ids: oldest first.
     pub fn search(&self, search: &Search) -> Vec<(ConfigKey, Arc<Config>)> {
         self.index.search(search)
+    }
+
+    /// Those of `configs` whose formal text is like `pattern`. None of these texts is kept in memory for that.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn with_text(
+        &self,
+        configs: &[(ConfigKey, Arc<Config>)],
+        pattern: Pattern,
+    ) -> Result<Vec<(ConfigKey, Arc<Config>)>, ReadError> {
+        let is_like = Arc::new(move |row: &Row| matches!(row, Row::Text(text) if pattern.matches(text)));
+        let mut found = Vec::new();
+        for some in configs.chunks(SEARCHED) {
+            let texts = some.iter().map(|(key, _)| RowKey::ConfigText(key.clone(), String::new()));
+            let places = self.store.positions(texts.collect(), is_like.clone()).await?;
+            found.extend(places.into_iter().map(|at| some[at].clone()));
+        }
+        Ok(found)
     }
 
     /// The namespaces that were declared.

@@ -1,6 +1,6 @@
 //! Reading rows from the file: what nobody keeps in memory.
 
-use crate::db::{TxnError, blocking, decode};
+use crate::db::{Db, DbError, TxnError, blocking, decode};
 use crate::late::Waiting;
 use crate::rows::{LatestRows, change_of};
 use crate::store::Store;
@@ -10,6 +10,7 @@ use muster_core::config::{ConfigKey, Past};
 use muster_core::persist::{Change, Row, RowKey, Rows};
 use redb::ReadTransaction;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// Why rows were not read: the storage failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,12 +36,29 @@ impl Store {
     /// # Errors
     /// [`GetError`].
     pub fn get(&self, key: &RowKey) -> BoxFuture<'_, Result<Option<Row>, GetError>> {
-        let stored = row_key(key);
-        let name = format!("row {key:?}");
+        let key = key.clone();
+        Box::pin(async move {
+            let read = blocking(&self.0.parts.db, move |db| row(db, &key));
+            read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+
+    /// Where those are in `keys` whose rows `wants` takes, in order. One row at a time is in memory.
+    ///
+    /// # Errors
+    /// [`GetError`].
+    pub fn positions(
+        &self,
+        keys: Vec<RowKey>,
+        wants: Arc<dyn Fn(&Row) -> bool + Send + Sync>,
+    ) -> BoxFuture<'_, Result<Vec<usize>, GetError>> {
         Box::pin(async move {
             let read = blocking(&self.0.parts.db, move |db| {
-                let value = db.row(&stored)?;
-                value.map(|value| decode(&value, || name)).transpose().map_err(|error| db.name(error))
+                let mut found = Vec::new();
+                for (at, key) in keys.iter().enumerate() {
+                    found.extend(row(db, key)?.is_some_and(|row| wants(&row)).then_some(at));
+                }
+                Ok(found)
             });
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
@@ -62,6 +80,11 @@ impl Store {
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
+}
+
+fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
+    let row = db.row(&row_key(key))?.map(|value| decode(&value, || format!("row {key:?}")));
+    row.transpose().map_err(|error| db.name(error))
 }
 
 /// The `wanted` records of `config`, counted from the newest. Of those that were appended no others are read.

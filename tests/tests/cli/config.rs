@@ -68,6 +68,26 @@ fn a_change_is_seen_and_taken_back_with_all_that_was_said() {
 }
 
 #[test]
+fn long_lists_are_whole() {
+    let (node, count) = (Node::start(), 520);
+    for number in 0..count {
+        for name in [format!("app-{number}"), "busy".to_owned()] {
+            let form = format!("dataId={name}&group=DEFAULT_GROUP&content=<{number}>");
+            node.http().send(&Request::new("POST", "/nacos/v1/cs/configs").form(&form)).is(200, "true");
+        }
+    }
+    let listed = |words: &[&str]| -> Vec<Value> { serde_json::from_str(&done(&node, words)).expect("JSON") };
+    assert_eq!(listed(&["list", "app-*", "--json"]).len(), count);
+    assert_eq!(listed(&["history", "busy", "--json"]).len(), count, "its pages have 500");
+    let found = listed(&["list", "app-*", "--containing", "19>", "--json"]);
+    let names: Vec<_> = found.iter().map(|item| item["dataId"].clone()).collect();
+    assert_eq!(names, ["app-19", "app-119", "app-219", "app-319", "app-419", "app-519"]);
+    // What `get_configs` of the Python SDK asks, which looks for no second page.
+    let page = node.get("/nacos/v1/cs/configs?search=accurate&dataId=&group=&pageNo=1&pageSize=1000").json();
+    assert_eq!(page["pageItems"].as_array().map(Vec::len), Some(count + 1));
+}
+
+#[test]
 fn texts_are_searched_compared_and_carried_elsewhere() {
     let (node, folder) = (Node::start(), tempfile::tempdir().expect("a folder"));
     let path = |name: &str| folder.path().join(name).to_str().expect("a path").to_owned();

@@ -2,19 +2,14 @@
 
 use super::Call;
 use crate::{Author, Found, Publication};
-use ::http::{HeaderName, HeaderValue, StatusCode};
-use muster_core::config::{
-    Config, ConfigKey, Given, GrayRule, Kind, Pattern, Reader, Search, canonical_namespace, listed,
-};
+use ::http::{HeaderName, HeaderValue};
+use muster_core::config::{ConfigKey, Given, GrayRule, Kind, Reader, canonical_namespace, listed};
 use muster_core::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::params::is_true;
 use muster_protocols::http::reply::Reply;
 use muster_protocols::http::router::{Outcome, Version};
-use muster_protocols::http::{self as forms, Page};
-use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The tag in the header of the request.
 pub(super) fn tag<'c>(call: &'c Call<'_>) -> Option<&'c str> {
@@ -23,7 +18,7 @@ pub(super) fn tag<'c>(call: &'c Call<'_>) -> Option<&'c str> {
 }
 
 /// What this generation calls the group.
-fn group_name(version: Version) -> &'static str {
+pub(super) fn group_name(version: Version) -> &'static str {
     match version {
         Version::V1 | Version::V2 => "group",
         Version::V3 => "groupName",
@@ -37,7 +32,7 @@ pub(super) fn namespace<'c>(call: &'c Call<'_>) -> Result<&'c str, ApiError> {
     Ok(canonical_namespace(text))
 }
 
-fn missing(call: &Call<'_>, name: &'static str) -> ApiError {
+pub(super) fn missing(call: &Call<'_>, name: &'static str) -> ApiError {
     match call.version {
         Version::V1 => ApiError::missing_in_framework(name),
         Version::V2 | Version::V3 => ApiError::missing(name),
@@ -57,13 +52,6 @@ pub(super) fn key(call: &Call<'_>) -> Result<ConfigKey, ApiError> {
     let key = ConfigKey::new(namespace(call)?, group, data_id);
     call.allow(&key)?;
     Ok(key)
-}
-
-/// What is searched for, as far as whoever asks may see it.
-pub(super) fn found(call: &Call<'_>, search: &Search) -> Vec<(ConfigKey, Arc<Config>)> {
-    let mut found = call.app.configs.search(search);
-    found.retain(|(key, _)| call.sees(key));
-    found
 }
 
 /// Who changes something: who he is, or whom he says he is where nobody has to show it.
@@ -177,106 +165,6 @@ pub(super) async fn read(call: &Call<'_>) -> Result<Option<Found>, ApiError> {
 
 fn reader<'c>(call: &'c Call<'_>, ip: &'c str) -> Reader<'c> {
     Reader { ip, tag: tag(call), wanted_tag: call.params.get("tag"), labels: None }
-}
-
-/// A page of what is searched for, with the texts where those are wanted.
-pub(super) struct Listed {
-    pub(super) total: usize,
-    pub(super) page: Page,
-    pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
-}
-
-/// How the client searches.
-pub(super) fn search(call: &Call<'_>, default: &str) -> Result<Search, ApiError> {
-    let exact = match call.params.or("search", default) {
-        "accurate" => true,
-        "blur" => false,
-        other => return Err(ApiError::illegal(format!("search is 'accurate' or 'blur', not '{other}'"))),
-    };
-    let pattern = |name: &str| {
-        let text = call.params.or(name, "");
-        if exact { Pattern::exact(text) } else { Pattern::wild(text) }
-    };
-    let words = |names: &[&str]| listed(call.params.get_any(names).unwrap_or_default());
-    let kinds = words(if call.version == Version::V3 { &["type"] } else { &["types"] });
-    Ok(Search {
-        namespace: namespace(call)?.to_owned(),
-        data_id: pattern("dataId"),
-        group: pattern(group_name(call.version)),
-        app: call.params.or("appName", "").to_owned(),
-        tags: words(&["config_tags", "configTags"]).into_iter().map(String::from).collect(),
-        kinds: kinds.iter().map(|word| Kind::of(word).unwrap_or_default()).collect(),
-    })
-}
-
-/// A turn to read all texts; to be kept meanwhile.
-pub(super) fn look_into_texts(call: &Call<'_>) -> Result<OwnedSemaphorePermit, ApiError> {
-    let text = "too many look into texts at once: server limit match. Try again in a moment.";
-    let busy = |_| ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);
-    Arc::clone(&call.app.text_searches).try_acquire_owned().map_err(busy)
-}
-
-/// Searches, also in the texts when the client says what is to be in there.
-pub(super) async fn list(
-    call: &Call<'_>,
-    search: &Search,
-    page: Page,
-    texts: bool,
-) -> Result<Listed, ApiError> {
-    fresh(call).await?;
-    let configs = &call.app.configs;
-    let mut found = found(call, search);
-    let detail = call.params.get_any(&["config_detail", "configDetail"]);
-    if let Some(detail) = detail.filter(|_| call.version != Version::V1) {
-        let _turn = look_into_texts(call)?;
-        let wanted = Pattern::wild(detail);
-        let mut matching = Vec::new();
-        for (key, config) in found {
-            let text = configs.version(&key, "").await?;
-            if text.is_some_and(|found| wanted.matches(found.text())) {
-                matching.push((key, config));
-            }
-        }
-        found = matching;
-    }
-    let sizes = page.of(&found).iter().filter_map(|(_, config)| Some(config.formal.as_ref()?.size));
-    let bytes: u64 = sizes.sum();
-    if texts && bytes > MOST_TEXTS {
-        let text =
-            format!("the texts of this page have {bytes} bytes together: ask for fewer at a time (pageSize)");
-        return Err(ApiError::illegal(text));
-    }
-    let mut items = Vec::new();
-    for (key, config) in page.of(&found) {
-        let text =
-            if texts { configs.version(key, "").await?.map(|found| found.text().clone()) } else { None };
-        items.push((key.clone(), config.clone(), text));
-    }
-    Ok(Listed { total: found.len(), page, items })
-}
-
-/// Both numbers have to be there and above 0.
-pub(super) fn required_page(call: &Call<'_>) -> Result<Page, ApiError> {
-    let number = |name: &'static str| call.params.number::<usize>(name)?.ok_or_else(|| missing(call, name));
-    let page = Page { number: number("pageNo")?, size: number("pageSize")? };
-    checked(page)
-}
-
-fn checked(page: Page) -> Result<Page, ApiError> {
-    if page.number == 0 || page.size == 0 {
-        return Err(ApiError::illegal("pageNo and pageSize must be greater than zero"));
-    }
-    Ok(Page { size: page.size.min(MOST_LISTED), ..page })
-}
-
-/// Bytes of all texts of a page, where a list has them.
-const MOST_TEXTS: u64 = 64 << 20;
-/// Longest page. Source: Nacos `HistoryController`, `PaginationHelper`.
-const MOST_LISTED: usize = 500;
-
-/// Either may be left out.
-pub(super) fn page(call: &Call<'_>) -> Result<Page, ApiError> {
-    checked(forms::page(call, 1, 100)?)
 }
 
 /// Whether the parameter `name` says yes.

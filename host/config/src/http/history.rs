@@ -1,8 +1,8 @@
 //! The past of configurations, as each generation shows it. Source: Nacos `ConfigHistoryInfo`.
 
 use super::Call;
-use super::ask;
 use super::views::{Basic, Page, tenant};
+use super::{ask, search};
 use crate::syntax::mistake as mistake_in;
 use ::http::StatusCode;
 use muster_core::Millis;
@@ -182,8 +182,12 @@ fn new(key: &ConfigKey, number: u64, past: &Past, content: Option<&str>) -> Resu
     json(&Record3::new(key, number, past, content))
 }
 
+/// A longer one is cut to this. Source: Nacos `HistoryController`.
+const LONGEST_PAGE: usize = 500;
+
 async fn list(call: &Call<'_>, write: Write) -> Result<Page<Value>, ApiError> {
-    let (key, page) = (ask::key(call)?, ask::page(call)?);
+    let (key, mut page) = (ask::key(call)?, search::page(call)?);
+    page.size = page.size.min(LONGEST_PAGE);
     let skip = page.number.saturating_sub(1).saturating_mul(page.size);
     let past = call.app.configs.past(&key, skip, page.size).await?;
     let records = past.records.iter().map(|(number, past)| write(&key, *number, past, None));
@@ -288,7 +292,7 @@ fn all(call: &Call<'_>) -> Result<Search, ApiError> {
 
 /// All configurations of a namespace.
 pub(super) fn configs(call: &Call<'_>) -> Result<Vec<Known>, ApiError> {
-    let found = ask::found(call, &all(call)?);
+    let found = search::found(call, &all(call)?);
     let known = found.iter().filter_map(|(key, config)| {
         let formal = config.formal.as_ref()?;
         Some(Known {
@@ -309,7 +313,7 @@ pub(super) fn configs(call: &Call<'_>) -> Result<Vec<Known>, ApiError> {
 
 /// The same of v3.
 pub(super) fn v3_configs(call: &Call<'_>) -> Outcome {
-    let found = ask::found(call, &all(call)?);
+    let found = search::found(call, &all(call)?);
     let basic = found.iter().filter_map(|(key, config)| {
         Some(Basic::new(key, config.id, config.created.0, config.formal.as_ref()?))
     });

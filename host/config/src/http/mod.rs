@@ -1,4 +1,4 @@
-//! `/v1/cs`, `/v2/cs` and `/v3/…/cs`: configurations; and namespaces. What all generations do alike is in `ask`; they differ in
+//! `/v1/cs`, `/v2/cs` and `/v3/…/cs`: configurations; and namespaces. What all generations do alike is in `ask` and `search`; they differ in
 //! the names of parameters, in what a configuration looks like (`views`) and in how they say what went wrong.
 
 mod ask;
@@ -8,6 +8,7 @@ mod explain;
 mod history;
 mod listen;
 mod namespaces;
+mod search;
 mod text;
 mod transfer;
 mod v1;

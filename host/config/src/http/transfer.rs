@@ -1,7 +1,7 @@
 //! Export, import and clone.
 
 use super::namespaces::is_used;
-use super::{Call, ask};
+use super::{Call, ask, search};
 use crate::archive::{self, ArchiveError, Item, Style};
 use crate::transfer::{Policy, TakeError, Taken};
 use crate::{Author, PublishError};
@@ -150,7 +150,7 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
     let to = target(call)?;
     let missing = "send the archive as the file 'file' of a multipart/form-data body";
     let archive = call.file.clone().ok_or_else(|| Refusal::Told(codes::DATA_EMPTY, missing.into()))?;
-    let _turn = ask::look_into_texts(call)?;
+    let _turn = search::look_into_texts(call)?;
     let read = tokio::task::spawn_blocking(move || archive::read(archive)).await;
     let found = read.map_err(|error| ApiError::fault(&error))?.map_err(|error| {
         let code = match error {
@@ -191,7 +191,7 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         return Err(Refusal::Told(codes::NO_SELECTED_CONFIG, "the list in the body is empty".into()));
     }
     let to = target(call)?;
-    let _turn = ask::look_into_texts(call)?;
+    let _turn = search::look_into_texts(call)?;
     let configs = &call.app.configs;
     let ids: HashSet<u64> = chosen.iter().filter_map(|chosen| chosen.cfg_id.trim().parse().ok()).collect();
     let known = configs.index().by_ids(&ids).into_iter();
@@ -238,13 +238,13 @@ fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
         app: text(&["appName"]).to_owned(),
         ..Search::default()
     };
-    Ok(ask::found(call, &search).into_iter().map(|(key, _)| key).collect())
+    Ok(search::found(call, &search).into_iter().map(|(key, _)| key).collect())
 }
 
 /// Sends an archive while it is made.
 pub(super) async fn export(call: &Call<'_>, style: Style) -> Outcome {
     let keys = selected(call)?;
-    let turn = ask::look_into_texts(call)?;
+    let turn = search::look_into_texts(call)?;
     let (source, stream) = stream();
     let configs = call.app.configs.clone();
     let count = keys.len();

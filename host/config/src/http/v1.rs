@@ -3,7 +3,7 @@
 use super::Call;
 use super::Centre;
 use super::views::{Advance, All, Beta, Item};
-use super::{ask, history, listen, text, transfer};
+use super::{ask, history, listen, search, text, transfer};
 use crate::Found;
 use crate::archive::Style;
 use ::http::StatusCode;
@@ -65,7 +65,7 @@ async fn get(call: &Call<'_>) -> Outcome {
         for name in ["dataId", "group"] {
             call.params.raw(name).ok_or_else(|| ApiError::missing_in_framework(name))?;
         }
-        let listed = ask::list(call, &ask::search(call, "")?, ask::required_page(call)?, true).await?;
+        let listed = search::list(call, "", search::required_page(call)?, true).await?;
         return reply::json(&Item::page(&listed));
     }
     if ask::says(call, "beta") {

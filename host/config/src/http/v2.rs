@@ -3,7 +3,7 @@
 use super::Call;
 use super::Centre;
 use super::views::Item;
-use super::{ask, change, history, text};
+use super::{ask, change, history, search, text};
 use crate::Found;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, Dialect};
@@ -56,6 +56,6 @@ pub(super) async fn delete(call: &Call<'_>) -> Outcome {
 
 /// Bare, as in Nacos (C-101).
 async fn search(call: &Call<'_>) -> Outcome {
-    let listed = ask::list(call, &ask::search(call, "blur")?, ask::page(call)?, true).await?;
+    let listed = search::list(call, "blur", search::page(call)?, true).await?;
     reply::json(&Item::page(&listed))
 }

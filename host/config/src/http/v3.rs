@@ -3,7 +3,7 @@
 use super::Call;
 use super::Centre;
 use super::views::{Basic, Detail};
-use super::{ask, history, listen, transfer, v2};
+use super::{ask, history, listen, search, transfer, v2};
 use crate::Found;
 use crate::archive::Style;
 use ::http::StatusCode;
@@ -124,7 +124,7 @@ async fn stop_beta(call: &Call<'_>) -> Outcome {
 }
 
 async fn list(call: &Call<'_>) -> Outcome {
-    let listed = ask::list(call, &ask::search(call, "blur")?, ask::page(call)?, false).await?;
+    let listed = search::list(call, "blur", search::page(call)?, false).await?;
     reply::data(&Basic::page(&listed))
 }
 

@@ -8,21 +8,21 @@ use http::Method;
 use hyper::body::Bytes;
 use serde_json::{Value, json};
 
-/// Length of a page that is asked for.
-const PAGE: usize = 500;
+/// Length of a page that is asked for: the node searches anew for each. It may make them shorter.
+const PAGE: usize = 25_000;
 
 /// All items of a list, page by page.
 async fn all(server: &Server, path: &str, fields: &[(&str, &str)]) -> Result<Vec<Value>, String> {
     let (size, mut all) = (PAGE.to_string(), Vec::new());
-    for page in 1.. {
+    for page in 1_u64.. {
         let number = page.to_string();
         let of_page = [("pageNo", number.as_str()), ("pageSize", &size)];
         let path = format!("{PATH}{path}?{}", encoded(fields.iter().copied().chain(of_page)));
-        let answer = server.ask(Method::GET, &path, Bytes::new()).await?;
-        let items = answer["pageItems"].as_array().cloned().unwrap_or_default();
-        let is_last = items.len() < PAGE;
-        all.extend(items);
-        if is_last {
+        let mut answer = server.ask(Method::GET, &path, Bytes::new()).await?;
+        if let Some(Value::Array(items)) = answer.get_mut("pageItems") {
+            all.append(items);
+        }
+        if answer["pagesAvailable"].as_u64().is_none_or(|pages| page >= pages) {
             break;
         }
     }
