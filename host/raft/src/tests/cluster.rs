@@ -271,6 +271,47 @@ async fn three(network: &Memory, directory: &Path) -> [Member; 3] {
     [first, second, third]
 }
 
+/// On one thread, so that all writes wait together and are one entry.
+#[tokio::test]
+async fn what_a_leader_has_speculated_while_it_was_cut_off_is_in_nobody_s_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let network = Memory::default();
+    let [first, second, third] = three(&network, directory.path()).await;
+    let registrations = |name: &str| -> Vec<Command> {
+        let service = ServiceKey::new("", "", name);
+        let instance = |port| Instance { ephemeral: false, ..Instance::new("127.0.0.1", port) };
+        let register =
+            |port| Command::RegisterInstance { service: service.clone(), instance: instance(port) };
+        (1..=20).map(register).collect()
+    };
+    let together = async |store: &Store, commands: Vec<Command>| {
+        futures_util::future::try_join_all(commands.into_iter().map(|command| store.propose(command))).await
+    };
+    leads(&first).await;
+    let before = first.store.status().last_log;
+    network.net.cut(1);
+    let appended = async {
+        while first.store.status().last_log == before {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        answer = together(&first.store, registrations("cut off")) => panic!("answered alone: {answer:?}"),
+        () = appended => {}
+    }
+    let (mut model, meanwhile) = (MemoryRows::default(), registrations("meanwhile"));
+    meanwhile.iter().for_each(|command| drop(model.run(command)));
+    together(&second.store, meanwhile).await.unwrap();
+    network.net.mend(1);
+    let mut members = [first, second, third];
+    for member in &mut members {
+        member.reaches(&model).await;
+    }
+    for member in members {
+        member.stop(&network).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it_leads_again() {
     let directory = tempfile::tempdir().unwrap();
