@@ -7,7 +7,7 @@ use muster_base::member::Member;
 use muster_base::status::NodeStatus;
 use muster_cluster::Subject;
 use muster_core::naming::Counters;
-use muster_raft::{Progress, RaftStatus, Role, Store};
+use muster_raft::{Progress, RaftStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_wasm::{PluginHost, PluginState};
 use serde_json::{Value, json};
@@ -64,8 +64,8 @@ pub(crate) struct Durable {
     pub(crate) progress: Progress,
     /// terms that began since the start of this node: each is an election, won or not
     pub(crate) elections: u64,
-    /// why nothing can be written; none when it can
-    pub(crate) unwritable: Option<String>,
+    /// whether writes are possible; the status of the node says why not
+    pub(crate) writable: bool,
     pub(crate) disk: Disk,
 }
 
@@ -98,10 +98,9 @@ impl Overview {
         let Parts { status, store, .. } = &self.0.parts;
         let (progress, disk) = tokio::join!(store.progress(), self.disk());
         let raft = store.status();
-        let said = status.writes_possible.failure().map(|reason| (*reason).clone());
         Durable {
             elections: raft.term.saturating_sub(self.0.first_term),
-            unwritable: said.or_else(|| unwritable(&raft)),
+            writable: status.writes_possible.failure().is_none(),
             raft,
             progress,
             disk,
@@ -119,9 +118,6 @@ impl Overview {
         let (durable, numbers) = tokio::join!(self.durable(), self.numbers());
         let Parts { status, store, plugins, members, .. } = &self.0.parts;
         let mut shown = status.shown();
-        if let Some(reason) = &durable.unwritable {
-            shown["writesPossible"] = json!({"ok": false, "reason": reason});
-        }
         let off = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
         let members = members.load();
         shown["address"] = members.first().map(|member| member.address.as_str()).into();
@@ -178,20 +174,6 @@ impl Overview {
     }
 }
 
-/// Why nothing can be written, as far as Raft knows.
-fn unwritable(raft: &RaftStatus) -> Option<String> {
-    let voters = raft.members.iter().filter(|member| member.voter).count();
-    match (raft.role, &raft.leader) {
-        (Role::Stopped, _) => Some("the store of this node has stopped".into()),
-        (_, Some(_)) => None,
-        (_, None) if voters == 0 => Some("this node belongs to no group yet".into()),
-        (_, None) => {
-            let needed = voters / 2 + 1;
-            Some(format!("nobody leads: {needed} of the {voters} voters have to reach each other"))
-        }
-    }
-}
-
 fn of_raft(durable: &Durable, group: Option<String>, quarantined: u64) -> Value {
     let Durable { raft, progress, elections, .. } = durable;
     json!({
@@ -210,35 +192,4 @@ fn of_raft(durable: &Durable, group: Option<String>, quarantined: u64) -> Value 
         "lag": progress.lag,
         "quarantined": quarantined,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use muster_raft::Member;
-
-    fn raft(role: Role, voters: u64, leader: Option<usize>) -> RaftStatus {
-        let member = |id| Member { id, address: format!("127.0.0.{id}:7848"), voter: true };
-        let members: Vec<Member> = (1..=voters).map(member).collect();
-        RaftStatus {
-            node_id: 1,
-            role,
-            term: 4,
-            leader: leader.map(|at| members[at].clone()),
-            last_applied: None,
-            last_log: None,
-            snapshot_index: None,
-            purged: None,
-            members,
-        }
-    }
-
-    #[test]
-    fn nothing_can_be_written_without_a_leader_and_it_says_who_is_needed() {
-        assert_eq!(unwritable(&raft(Role::Follower, 3, Some(1))), None);
-        let said = |role, voters| unwritable(&raft(role, voters, None)).unwrap();
-        assert!(said(Role::Candidate, 5).contains("3 of the 5 voters"));
-        assert!(said(Role::Learner, 0).contains("no group"));
-        assert!(unwritable(&raft(Role::Stopped, 1, Some(0))).unwrap().contains("stopped"));
-    }
 }

@@ -58,8 +58,12 @@ fn a_member_that_dies_is_seen_at_a_glance_and_does_not_fill_the_log() {
     assert!((node.metric("muster_writes_possible") - 1.0).abs() < 0.1);
 
     cluster.kill(left);
-    wait_said(cluster.node(leads), 1, &["cannot be registered", "2 of the 3 voters"]);
+    wait_said(cluster.node(leads), 1, &["cannot be registered"]);
     assert!(cluster.node(leads).metric("muster_writes_possible") < 0.1);
+    for _ in 0..10 {
+        let (_, said) = status(cluster.node(leads));
+        assert!(said.contains("2 of the 3 voters"), "who is needed is said for as long as it is so: {said}");
+    }
     cluster.revive_all();
     wait_said(cluster.node(left), 0, &["All is well."]);
 }

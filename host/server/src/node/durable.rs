@@ -2,7 +2,7 @@
 
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
-use muster_raft::{Standing, Store};
+use muster_raft::{ProposeError, RaftStatus, Role, Standing, Store};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -28,9 +28,25 @@ pub(super) fn say(store: &Store, status: &NodeStatus) {
         None => status.data_current.holds(),
         Some(why) => status.data_current.fails(why),
     }
-    match store.is_writable() {
-        Ok(()) => status.writes_possible.holds(),
-        Err(why) => status.writes_possible.fails(why.to_string()),
+    match unwritable(store.is_writable().err(), &store.status()) {
+        None => status.writes_possible.holds(),
+        Some(why) => status.writes_possible.fails(why),
+    }
+}
+
+/// Why nothing can be written, for operators: what a client is refused with does not say who is missing.
+fn unwritable(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option<String> {
+    let voters = raft.members.iter().filter(|member| member.voter).count();
+    match (refusal, raft.role) {
+        (None | Some(ProposeError::NoLeader), Role::Stopped) => {
+            Some("the store of this node has stopped".into())
+        }
+        (Some(ProposeError::NoLeader), _) if voters == 0 => Some("this node belongs to no group yet".into()),
+        (Some(ProposeError::NoLeader), _) => {
+            let needed = voters / 2 + 1;
+            Some(format!("nobody leads: {needed} of the {voters} voters have to reach each other"))
+        }
+        (refusal, _) => refusal.map(|refusal| refusal.to_string()),
     }
 }
 
@@ -45,5 +61,43 @@ fn behind(standing: &Standing) -> Option<String> {
         ),
         Standing::Joining => Some("this node does not have all that its group has committed yet".into()),
         Standing::Refused(refusal) => Some(refusal.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use muster_raft::Member;
+
+    fn raft(role: Role, voters: u64) -> RaftStatus {
+        let member = |id| Member { id, address: format!("127.0.0.{id}:7848"), voter: true };
+        let members: Vec<Member> = (1..=voters).map(member).collect();
+        RaftStatus {
+            node_id: 1,
+            role,
+            term: 4,
+            leader: None,
+            last_applied: None,
+            last_log: None,
+            snapshot_index: None,
+            purged: None,
+            members,
+        }
+    }
+
+    #[test]
+    fn nothing_can_be_written_without_a_leader_and_it_says_who_is_needed() {
+        assert_eq!(unwritable(None, &raft(Role::Follower, 3)), None);
+        let said = |role, voters| unwritable(Some(ProposeError::NoLeader), &raft(role, voters)).unwrap();
+        assert!(said(Role::Candidate, 5).contains("3 of the 5 voters"));
+        assert!(said(Role::Leader, 3).contains("2 of the 3 voters"));
+        assert!(said(Role::Learner, 0).contains("no group"));
+        assert!(unwritable(None, &raft(Role::Stopped, 1)).unwrap().contains("stopped"));
+    }
+
+    #[test]
+    fn a_refusal_with_a_reason_of_its_own_keeps_it() {
+        let refusal = ProposeError::Refused { reason: "another group".into() };
+        assert!(unwritable(Some(refusal), &raft(Role::Learner, 0)).unwrap().contains("another group"));
     }
 }

@@ -120,7 +120,7 @@ fn of_node(text: &mut Text, status: &NodeStatus, durable: &Durable) {
     text.one(&all::UP, u8::from(status.computed() == Status::Up));
     text.one(&all::READY, u8::from(status.unready().is_none()));
     text.one(&all::DATA_CURRENT, u8::from(status.data_current.failure().is_none()));
-    text.one(&all::WRITES_POSSIBLE, u8::from(durable.unwritable.is_none()));
+    text.one(&all::WRITES_POSSIBLE, u8::from(durable.writable));
     text.metric(&all::BUILD_INFO).add(&[env!("CARGO_PKG_VERSION"), std::env::consts::ARCH], 1);
     text.one(&all::LOG_HELD, logs::held());
 }
