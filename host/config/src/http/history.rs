@@ -1,12 +1,13 @@
 //! The past of configurations, as each generation shows it. Source: Nacos `ConfigHistoryInfo`.
 
 use super::Call;
+use super::lists::Form;
 use super::views::{Basic, Page, tenant};
 use super::{ask, search};
 use crate::syntax::mistake as mistake_in;
 use ::http::StatusCode;
 use muster_core::Millis;
-use muster_core::config::{ConfigKey, Operation, Past, Pattern, Search};
+use muster_core::config::{ConfigKey, Operation, Past};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
@@ -267,57 +268,19 @@ pub(super) async fn v3_previous(call: &Call<'_>) -> Outcome {
     there(previous(call, new).await?)
 }
 
-/// A configuration that has a past, as v1 and v2 list them.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Known {
-    id: String,
-    data_id: String,
-    group: String,
-    content: Option<String>,
-    md5: Option<String>,
-    encrypted_data_key: Option<String>,
-    tenant: String,
-    app_name: String,
-    #[serde(rename = "type")]
-    kind: &'static str,
-    last_modified: u64,
+/// All configurations of a namespace, as v1 lists them.
+pub(super) async fn v1_configs(call: &Call<'_>) -> Outcome {
+    search::all(call).await?.reply(Form::V1All)
 }
 
-fn all(call: &Call<'_>) -> Result<Search, ApiError> {
-    let any = Pattern::default();
-    let namespace = ask::namespace(call)?.to_owned();
-    Ok(Search { namespace, data_id: any.clone(), group: any, ..Search::default() })
-}
-
-/// All configurations of a namespace.
-pub(super) fn configs(call: &Call<'_>) -> Result<Vec<Known>, ApiError> {
-    let found = search::found(call, &all(call)?);
-    let known = found.iter().filter_map(|(key, config)| {
-        let formal = config.formal.as_ref()?;
-        Some(Known {
-            id: config.id.to_string(),
-            data_id: key.data_id().to_owned(),
-            group: key.group().to_owned(),
-            content: None,
-            md5: None,
-            encrypted_data_key: None,
-            tenant: tenant(key).to_owned(),
-            app_name: formal.app.to_string(),
-            kind: formal.kind.word(),
-            last_modified: formal.modified.0,
-        })
-    });
-    Ok(known.collect())
+/// The same of v2.
+pub(super) async fn v2_configs(call: &Call<'_>) -> Outcome {
+    search::all(call).await?.reply(Form::V2All)
 }
 
 /// The same of v3.
-pub(super) fn v3_configs(call: &Call<'_>) -> Outcome {
-    let found = search::found(call, &all(call)?);
-    let basic = found.iter().filter_map(|(key, config)| {
-        Some(Basic::new(key, config.id, config.created.0, config.formal.as_ref()?))
-    });
-    reply::data(&basic.collect::<Vec<_>>())
+pub(super) async fn v3_configs(call: &Call<'_>) -> Outcome {
+    search::all(call).await?.reply(Form::V3All)
 }
 
 #[cfg(test)]

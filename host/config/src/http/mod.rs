@@ -7,6 +7,7 @@ mod change;
 mod explain;
 mod history;
 mod listen;
+mod lists;
 mod namespaces;
 mod search;
 mod text;
@@ -42,6 +43,8 @@ pub struct Centre {
     configs: Configs,
     /// how many may look into all texts at a time
     text_searches: Arc<Semaphore>,
+    /// how many long lists may be under way at a time
+    long_lists: Arc<Semaphore>,
     status: Arc<NodeStatus>,
     /// the namespaces that anything else is in
     used: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
@@ -58,7 +61,8 @@ impl Centre {
         links: Option<Links>,
     ) -> Arc<Self> {
         let text_searches = Arc::new(Semaphore::new(TEXT_SEARCHES));
-        Arc::new(Self { configs, text_searches, status, used: Box::new(used), links })
+        let long_lists = Arc::new(Semaphore::new(lists::TURNS));
+        Arc::new(Self { configs, text_searches, long_lists, status, used: Box::new(used), links })
     }
 }
 

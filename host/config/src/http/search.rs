@@ -2,6 +2,7 @@
 
 use super::Call;
 use super::ask::{fresh, group_name, missing, namespace};
+use super::lists::{Listed, is_long};
 use ::http::StatusCode;
 use muster_core::config::{Config, ConfigKey, Kind, Pattern, Search, listed};
 use muster_protocols::http::error::ApiError;
@@ -14,13 +15,6 @@ use tokio::sync::OwnedSemaphorePermit;
 const MOST_LISTED: usize = 100_000;
 /// Bytes of all texts of a page, where a list has them.
 const MOST_TEXTS: u64 = 64 << 20;
-
-/// A page of what is searched for, with the texts where those are wanted.
-pub(super) struct Listed {
-    pub(super) total: usize,
-    pub(super) page: Page,
-    pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
-}
 
 /// How the client searches.
 fn asked(call: &Call<'_>, default: &str) -> Result<Search, ApiError> {
@@ -66,24 +60,58 @@ pub(super) async fn list(
     page: Page,
     texts: bool,
 ) -> Result<Listed, ApiError> {
-    let (search, configs) = (asked(call, default)?, &call.app.configs);
+    let search = asked(call, default)?;
     fresh(call).await?;
-    let mut found = found(call, &search);
-    let detail = call.params.get_any(&["config_detail", "configDetail"]);
-    if let Some(detail) = detail.filter(|_| call.version != Version::V1) {
-        let _turn = look_into_texts(call)?;
-        found = configs.with_text(&found, Pattern::wild(detail)).await?;
+    let detail =
+        call.params.get_any(&["config_detail", "configDetail"]).filter(|_| call.version != Version::V1);
+    gather(call, (&search, detail), Some(page), texts).await
+}
+
+/// All configurations of a namespace, without their texts.
+pub(super) async fn all(call: &Call<'_>) -> Result<Listed, ApiError> {
+    let search = Search { namespace: namespace(call)?.to_owned(), ..Search::default() };
+    gather(call, (&search, None), None, false).await
+}
+
+/// What `search` finds and has `detail` in its text: a page of it, or all.
+async fn gather(
+    call: &Call<'_>,
+    (search, detail): (&Search, Option<&str>),
+    asked: Option<Page>,
+    texts: bool,
+) -> Result<Listed, ApiError> {
+    let (configs, turns) = (&call.app.configs, &call.app.long_lists);
+    let (page, mut turn) = (asked.unwrap_or(Page { number: 1, size: usize::MAX }), None);
+    let mut listed = loop {
+        let mut found = found(call, search);
+        if let Some(detail) = detail {
+            let _turn = look_into_texts(call)?;
+            found = configs.with_text(&found, Pattern::wild(detail)).await?;
+        }
+        let on_page = page.of(&found);
+        let sizes = on_page.iter().filter_map(|(_, config)| Some(config.formal.as_ref()?.size));
+        let (count, bytes) = (on_page.len(), if texts { sizes.sum() } else { 0 });
+        if asked.is_some() {
+            fits(count, bytes)?;
+        }
+        let needs_turn = is_long(count, bytes);
+        if needs_turn && turn.is_none() {
+            turn = Arc::clone(turns).try_acquire_owned().ok();
+        }
+        if !needs_turn || turn.is_some() {
+            let items = on_page.iter().map(|(key, config)| (key.clone(), config.clone(), None)).collect();
+            break Listed { total: found.len(), page, items, turn };
+        }
+        // Whoever waits holds nothing, and searches again.
+        drop(found);
+        turn = Some(Arc::clone(turns).acquire_owned().await.map_err(|error| ApiError::fault(&error))?);
+    };
+    if texts {
+        for (key, _, text) in &mut listed.items {
+            *text = configs.version(key, "").await?.map(|found| found.text().clone());
+        }
     }
-    let on_page = page.of(&found);
-    let sizes = on_page.iter().filter_map(|(_, config)| Some(config.formal.as_ref()?.size));
-    fits(on_page.len(), if texts { sizes.sum() } else { 0 })?;
-    let mut items = Vec::with_capacity(on_page.len());
-    for (key, config) in on_page {
-        let text =
-            if texts { configs.version(key, "").await?.map(|found| found.text().clone()) } else { None };
-        items.push((key.clone(), config.clone(), text));
-    }
-    Ok(Listed { total: found.len(), page, items })
+    Ok(listed)
 }
 
 /// Whether a page may have so many configurations, with so many bytes of texts.

@@ -2,7 +2,8 @@
 
 use super::Call;
 use super::Centre;
-use super::views::{Advance, All, Beta, Item};
+use super::lists::Form;
+use super::views::{Advance, All, Beta};
 use super::{ask, history, listen, search, text, transfer};
 use crate::Found;
 use crate::archive::Style;
@@ -32,7 +33,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     table.read(ADMIN, GET, "/v1/cs/configs/catalog", later!(catalog));
     table.read(ADMIN, GET, "/v1/cs/history", later!(history::v1));
     table.read(ADMIN, GET, "/v1/cs/history/previous", later!(history::v1_previous));
-    table.read(ADMIN, GET, "/v1/cs/history/configs", Run::Now(|call| reply::json(&history::configs(call)?)));
+    table.read(ADMIN, GET, "/v1/cs/history/configs", later!(history::v1_configs));
     table.read(ADMIN, GET, "/v1/cs/health", Run::Now(health));
 }
 
@@ -66,7 +67,7 @@ async fn get(call: &Call<'_>) -> Outcome {
             call.params.raw(name).ok_or_else(|| ApiError::missing_in_framework(name))?;
         }
         let listed = search::list(call, "", search::required_page(call)?, true).await?;
-        return reply::json(&Item::page(&listed));
+        return listed.reply(Form::Page);
     }
     if ask::says(call, "beta") {
         return beta(call).await;

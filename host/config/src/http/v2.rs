@@ -2,13 +2,13 @@
 
 use super::Call;
 use super::Centre;
-use super::views::Item;
+use super::lists::Form;
 use super::{ask, change, history, search, text};
 use crate::Found;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{DELETE, Family, GET, Gate, Outcome, POST, Routes, Run, Version};
+use muster_protocols::http::router::{DELETE, Family, GET, Gate, Outcome, POST, Routes, Version};
 use muster_protocols::{later, soon};
 
 const CLIENT: Family =
@@ -25,7 +25,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     table.read(ADMIN, GET, "/v2/cs/history/detail", later!(change::v2));
     table.read(ADMIN, GET, "/v2/cs/history/list", later!(history::v2_list));
     table.read(ADMIN, GET, "/v2/cs/history/previous", later!(history::v2_previous));
-    table.read(ADMIN, GET, "/v2/cs/history/configs", Run::Now(|call| reply::data(&history::configs(call)?)));
+    table.read(ADMIN, GET, "/v2/cs/history/configs", later!(history::v2_configs));
 }
 
 async fn get(call: &Call<'_>) -> Outcome {
@@ -57,5 +57,5 @@ pub(super) async fn delete(call: &Call<'_>) -> Outcome {
 /// Bare, as in Nacos (C-101).
 async fn search(call: &Call<'_>) -> Outcome {
     let listed = search::list(call, "blur", search::page(call)?, true).await?;
-    reply::json(&Item::page(&listed))
+    listed.reply(Form::Page)
 }

@@ -2,7 +2,8 @@
 
 use super::Call;
 use super::Centre;
-use super::views::{Basic, Detail};
+use super::lists::Form;
+use super::views::Detail;
 use super::{ask, history, listen, search, transfer, v2};
 use crate::Found;
 use crate::archive::Style;
@@ -11,7 +12,7 @@ use muster_core::config::{BETA, GrayRule};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, Routes, Run, Version};
+use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, Routes, Version};
 use muster_protocols::{later, soon};
 use serde::Serialize;
 use serde_json::Value;
@@ -45,7 +46,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
         table.read(V3, GET, path("history"), later!(history::v3));
         table.read(V3, GET, path("history/list"), later!(history::v3_list));
         table.read(V3, GET, path("history/previous"), later!(history::v3_previous));
-        table.read(V3, GET, path("history/configs"), Run::Now(history::v3_configs));
+        table.read(V3, GET, path("history/configs"), later!(history::v3_configs));
     }
 }
 
@@ -125,7 +126,7 @@ async fn stop_beta(call: &Call<'_>) -> Outcome {
 
 async fn list(call: &Call<'_>) -> Outcome {
     let listed = search::list(call, "blur", search::page(call)?, false).await?;
-    reply::data(&Basic::page(&listed))
+    listed.reply(Form::V3Page)
 }
 
 async fn delete_listed(call: &Call<'_>) -> Outcome {

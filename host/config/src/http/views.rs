@@ -1,6 +1,6 @@
 //! Configurations as JSON, as each generation writes them. Source: Nacos `ConfigAllInfo`, `ConfigDetailInfo`, …
 
-use super::search::Listed;
+use super::lists::Listed;
 use muster_core::config::{Config, ConfigKey, GrayRule, Version};
 use muster_core::ids::PUBLIC;
 use serde::Serialize;
@@ -68,6 +68,45 @@ impl<'a> Item<'a> {
             Some(Self::new(key, config.id, config.formal.as_ref()?, text.as_deref().unwrap_or_default()))
         });
         Page::new(listed.total, listed.page, items.collect())
+    }
+}
+
+/// A configuration that has a past, as v1 and v2 list them.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Known<'a> {
+    id: String,
+    data_id: &'a str,
+    group: &'a str,
+    content: Option<&'a str>,
+    md5: Option<&'a str>,
+    encrypted_data_key: Option<&'a str>,
+    tenant: &'a str,
+    app_name: &'a str,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    last_modified: u64,
+}
+
+impl<'a> Known<'a> {
+    /// All of a list.
+    pub(super) fn all(listed: &'a Listed) -> Vec<Self> {
+        let known = listed.items.iter().filter_map(|(key, config, _)| {
+            let formal = config.formal.as_ref()?;
+            Some(Self {
+                id: config.id.to_string(),
+                data_id: key.data_id(),
+                group: key.group(),
+                content: None,
+                md5: None,
+                encrypted_data_key: None,
+                tenant: tenant(key),
+                app_name: &formal.app,
+                kind: formal.kind.word(),
+                last_modified: formal.modified.0,
+            })
+        });
+        known.collect()
     }
 }
 
@@ -199,12 +238,17 @@ impl<'a> Basic<'a> {
         }
     }
 
-    /// A page of a search.
-    pub(super) fn page(listed: &'a Listed) -> Page<Self> {
+    /// All of a list.
+    pub(super) fn all(listed: &'a Listed) -> Vec<Self> {
         let items = listed.items.iter().filter_map(|(key, config, _)| {
             Some(Self::new(key, config.id, config.created.0, config.formal.as_ref()?))
         });
-        Page::new(listed.total, listed.page, items.collect())
+        items.collect()
+    }
+
+    /// A page of a search.
+    pub(super) fn page(listed: &'a Listed) -> Page<Self> {
+        Page::new(listed.total, listed.page, Self::all(listed))
     }
 }
 

@@ -126,6 +126,11 @@ pub fn empty(status: StatusCode) -> Reply {
     reply
 }
 
+/// JSON that is made while it is sent.
+pub fn json_stream(stream: Stream) -> Reply {
+    reply(StatusCode::OK, JSON, Body::streamed(stream))
+}
+
 /// JSON, one value a line, that is made while it is sent.
 pub fn json_lines(stream: Stream) -> Reply {
     reply(StatusCode::OK, JSON_LINES, Body::streamed(stream))
@@ -186,12 +191,17 @@ struct Envelope<'a, T: ?Sized> {
     data: &'a T,
 }
 
+/// What [`data`] encodes.
+pub fn enveloped<T: Serialize + ?Sized>(data: &T) -> impl Serialize {
+    Envelope { code: codes::SUCCESS.number, message: codes::SUCCESS.message, data }
+}
+
 /// `data` in the envelope of v2 and v3.
 ///
 /// # Errors
 /// [`ApiError`] (500) when it cannot be encoded.
 pub fn data<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
-    result(StatusCode::OK, codes::SUCCESS, codes::SUCCESS.message, data)
+    json(&enveloped(data))
 }
 
 /// The envelope of v2 and v3 with everything given.

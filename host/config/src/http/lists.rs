@@ -1,0 +1,76 @@
+//! Sending lists of configurations. Few long ones are under way at a time, and each is encoded while it is read: however many
+//! clients ask for one and read nothing, the node holds no more than those few.
+
+use super::views::{Basic, Item, Known};
+use muster_core::config::{Config, ConfigKey};
+use muster_protocols::http::reply::{self, Body, enveloped};
+use muster_protocols::http::router::Outcome;
+use muster_protocols::http::stream::stream;
+use muster_protocols::http::{ApiError, Page};
+use serde::Serialize;
+use std::io::{self, Write};
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Long lists that are under way at a time.
+pub(super) const TURNS: usize = 4;
+
+/// Whether so many configurations, with so many bytes of texts, need a turn.
+pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
+    count > 1_000 || bytes > 1 << 20
+}
+
+/// A page of what is searched for, with the texts where those are wanted.
+pub(super) struct Listed {
+    pub(super) total: usize,
+    pub(super) page: Page,
+    pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
+    /// of a long one, until it is sent
+    pub(super) turn: Option<OwnedSemaphorePermit>,
+}
+
+/// What a list looks like.
+#[derive(Clone, Copy)]
+pub(super) enum Form {
+    /// a page of v1 and v2
+    Page,
+    /// a page of v3
+    V3Page,
+    /// a whole namespace, as v1 has it
+    V1All,
+    /// the same in the envelope
+    V2All,
+    /// a whole namespace, as v3 has it
+    V3All,
+}
+
+impl Listed {
+    /// The answer with it.
+    pub(super) fn reply(self, form: Form) -> Outcome {
+        if self.turn.is_none() {
+            let mut json = Vec::new();
+            self.write(form, &mut json).map_err(|error| ApiError::fault(&error))?;
+            return Ok(reply::json_body(Body::of(json)));
+        }
+        let (mut source, stream) = stream();
+        // It ends with the connection, and when nothing is read.
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = self.write(form, &mut source) {
+                tracing::debug!(%error, "a list was not read to its end");
+            }
+        });
+        Ok(reply::json_stream(stream))
+    }
+
+    fn write(&self, form: Form, out: &mut impl Write) -> io::Result<()> {
+        let json = &mut serde_json::Serializer::new(&mut *out);
+        match form {
+            Form::Page => Item::page(self).serialize(json),
+            Form::V3Page => enveloped(&Basic::page(self)).serialize(json),
+            Form::V1All => Known::all(self).serialize(json),
+            Form::V2All => enveloped(&Known::all(self)).serialize(json),
+            Form::V3All => enveloped(&Basic::all(self)).serialize(json),
+        }?;
+        out.flush()
+    }
+}
