@@ -13,7 +13,7 @@ use std::time::Duration;
 /// As `--only` names it.
 pub(crate) const NAME: &str = "configs";
 /// Writers at a time.
-const WRITERS: usize = 64;
+pub(crate) const WRITERS: usize = 64;
 
 /// A publication as old clients send it.
 pub(crate) fn publish(name: &str, text: &str) -> Bytes {
@@ -53,15 +53,18 @@ fn get(context: &mut Context, node: &Server, path: &str, what: &str) -> anyhow::
     context.report.add_rate(NAME, name, &paired, Goal::AtLeast(0.8))
 }
 
+/// Each text twice, with another end: every publication is a change.
+pub(crate) fn changes() -> Arc<[Bytes]> {
+    let of = |end| (0..WRITERS * 64).map(move |at| publish(&format!("w{at}"), &("x".repeat(255) + end)));
+    of("1").chain(of("2")).collect()
+}
+
 fn published(context: &mut Context, node: &Server) -> anyhow::Result<()> {
     let runtime = load::runtime()?;
-    // Each text twice, with another end: every publication is a change.
-    let of = |end| (0..WRITERS * 64).map(move |at| publish(&format!("w{at}"), &("x".repeat(255) + end)));
-    let texts: Arc<[Bytes]> = of("1").chain(of("2")).collect();
-    let mut client = runtime.block_on(Client::connect(node.id(), node.address, texts, WRITERS))?;
+    let mut client = runtime.block_on(Client::connect(node.id(), node.address, changes(), WRITERS))?;
     let name = |how| format!("published over {how}, {WRITERS} writers");
     durable::rate(context, (NAME, &name("HTTP")), node, |time| runtime.block_on(client.round(time)))?;
-    let publish = grpc::publishers(node, WRITERS)?;
+    let publish = grpc::publishers((node.id(), node.grpc()?), WRITERS)?;
     durable::rate(context, (NAME, &name("gRPC")), node, publish)
 }
 

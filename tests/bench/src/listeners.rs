@@ -6,7 +6,6 @@ use crate::node::Site;
 use crate::process::{Server, bytes_each, resident_when_idle, settled};
 use crate::report::Goal;
 use crate::stats::median;
-use crate::wait::eventually;
 use crate::{Context, configs, load};
 use anyhow::Context as _;
 use std::net::SocketAddr;
@@ -100,16 +99,11 @@ struct Audience {
 
 impl Audience {
     async fn of(members: &[SocketAddr], count: usize) -> anyhow::Result<Self> {
-        let begin = async |member, first: &[u8]| {
-            let mut client = Subscriber::unseen(member).await?;
-            eventually("a setup is taken", async || Ok(client.call(first).await.is_ok())).await?;
-            anyhow::Ok(client)
-        };
         let mut listeners = Vec::with_capacity(count);
         for member in members.iter().cycle().take(count) {
-            listeners.push(begin(*member, &payload::config_listen("told")).await?);
+            listeners.push(Subscriber::asking(*member, &payload::config_listen("told")).await?);
         }
-        let publisher = begin(members[0], &payload::config_listen("other")).await?;
+        let publisher = Subscriber::asking(members[0], &payload::config_listen("other")).await?;
         Ok(Self { listeners, publisher, changes: 0 })
     }
 

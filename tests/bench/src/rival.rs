@@ -1,5 +1,7 @@
 //! `--r-nacos`: the same requests to r-nacos and to Muster, in turn.
 
+use crate::configs::{WRITERS, changes};
+use crate::grpc::publishers;
 use crate::load::{self, Client, fetch, request};
 use crate::node::{self, Site};
 use crate::report::Goal;
@@ -56,7 +58,28 @@ pub(crate) fn run(context: &mut Context, program: &Path) -> anyhow::Result<()> {
         let paired = load::paired(&runtime, context.shape, &mut theirs?, &mut ours?)?;
         context.report.add_rate(NAME, format!("{name} / r-nacos"), &paired, Goal::Reported)?;
     }
-    Ok(())
+    published(context, both, [grpc, node.grpc()?])
+}
+
+/// Muster's are durable when they are answered, and those of r-nacos are not.
+fn published(
+    context: &mut Context,
+    both: [(u32, SocketAddr); 2],
+    grpc: [SocketAddr; 2],
+) -> anyhow::Result<()> {
+    let runtime = load::runtime()?;
+    let [theirs, ours] = both
+        .map(|(process, address)| runtime.block_on(Client::connect(process, address, changes(), WRITERS)));
+    let (mut theirs, mut ours) = (theirs?, ours?);
+    let over_http = load::paired_by(
+        context.shape,
+        |time| runtime.block_on(theirs.round(time)),
+        |time| runtime.block_on(ours.round(time)),
+    )?;
+    context.report.add_rate(NAME, "published over HTTP / r-nacos", &over_http, Goal::Reported)?;
+    let [theirs, ours] = [0, 1].map(|side| publishers((both[side].0, grpc[side]), WRITERS));
+    let over_grpc = load::paired_by(context.shape, theirs?, ours?)?;
+    context.report.add_rate(NAME, "published over gRPC / r-nacos", &over_grpc, Goal::Reported)
 }
 
 /// On free ports of loopback, for HTTP and gRPC, keeping instances for an hour without beats; killed when it is dropped.

@@ -2,6 +2,7 @@
 
 use super::payload;
 use super::wire::{Frame, Messages, STREAM, Transport, UNARY, kind};
+use crate::wait::eventually;
 use anyhow::Context;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
@@ -37,10 +38,20 @@ impl Subscriber {
     ///
     /// # Errors
     /// The server refuses.
-    pub(crate) async fn unseen(address: SocketAddr) -> anyhow::Result<Self> {
+    async fn unseen(address: SocketAddr) -> anyhow::Result<Self> {
         let mut transport = Transport::connect(address).await?;
         let stream = transport.open(STREAM, &payload::setup(), false);
         Ok(Self { transport, stream, messages: Messages::default(), early: VecDeque::new() })
+    }
+
+    /// Connects to any server, and asks `first` until that is answered, by when the setup was taken.
+    ///
+    /// # Errors
+    /// The server refuses.
+    pub(crate) async fn asking(address: SocketAddr, first: &[u8]) -> anyhow::Result<Self> {
+        let mut client = Self::unseen(address).await?;
+        eventually("a setup is taken", async || Ok(client.call(first).await.is_ok())).await?;
+        Ok(client)
     }
 
     /// The next message of the server; none when it has closed. What it asks for is answered.

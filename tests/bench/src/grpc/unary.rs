@@ -14,6 +14,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use prost::Message;
 use std::ffi::OsStr;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,12 +117,17 @@ pub(crate) fn config(context: &mut Context, node: &Server, name: &str) -> anyhow
 /// # Errors
 /// They cannot connect.
 pub(crate) fn publishers(
-    node: &Server,
+    (process, address): (u32, SocketAddr),
     writers: usize,
 ) -> anyhow::Result<impl FnMut(Duration) -> anyhow::Result<Round>> {
     let of = |text| (0..writers * 64).map(move |at| payload::config_publish(&at.to_string(), text));
     let runtime = load::runtime()?;
-    let mut client = runtime.block_on(Client::connect(node, of("1").chain(of("2")).collect(), writers))?;
+    let (requests, first) = (of("1").chain(of("2")).collect(), payload::config_listen("other"));
+    let mut client = Client { process, requests, connections: Vec::new() };
+    for next in 0..writers {
+        let transport = runtime.block_on(Subscriber::asking(address, &first))?.transport;
+        client.connections.push(Connection { transport, next });
+    }
     Ok(move |time| runtime.block_on(client.round(time)))
 }
 
