@@ -166,8 +166,24 @@ impl Node {
     /// When it has ended.
     #[track_caller]
     pub fn resident(&self) -> u64 {
+        self.memory("VmRSS:")
+    }
+
+    /// By how many bytes that grows during `work`, at most.
+    ///
+    /// # Panics
+    /// When it does not run.
+    pub fn peak_growth(&self, work: impl FnOnce()) -> u64 {
+        // The kernel forgets the former peak. Source: proc_pid_clear_refs(5).
+        std::fs::write(format!("/proc/{}/clear_refs", self.id()), "5").expect("it runs");
+        let before = self.resident();
+        work();
+        self.memory("VmHWM:").saturating_sub(before)
+    }
+
+    fn memory(&self, figure: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.id())).expect("it runs");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
+        let line = status.lines().find_map(|line| line.strip_prefix(figure)).expect("a size");
         line.split_whitespace().next().and_then(|text| text.parse::<u64>().ok()).expect("a number") * 1024
     }
 

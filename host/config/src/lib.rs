@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use syntax::Mistake;
-use texts::{Text, Texts};
+use texts::{LONG, Text, Texts};
 
 /// How much is kept, and what is looked at.
 #[derive(Clone, Debug)]
@@ -206,8 +206,6 @@ impl std::fmt::Debug for Configs {
     }
 }
 
-/// Bytes of a text from which on another thread checks it: requests do not wait for that.
-const LONG: usize = 64 << 10;
 /// Times that a text is read again when it has changed meanwhile, and the pause in between.
 const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(2);
@@ -271,12 +269,12 @@ impl Configs {
         &self,
         key: &ConfigKey,
         choose: &impl Fn(&Config) -> Option<(String, Md5)>,
-    ) -> Result<Option<Found>, (Arc<Config>, String, Md5)> {
+    ) -> Result<Option<Found>, (Arc<Config>, String)> {
         let Some(config) = self.index.get(key) else { return Ok(None) };
         let Some((gray, md5)) = choose(&config) else { return Ok(None) };
         match self.texts.get(key, md5) {
             Some(text) => Ok(Some(Found { config, gray, text })),
-            None => Err((config, gray, md5)),
+            None => Err((config, gray)),
         }
     }
 
@@ -286,22 +284,43 @@ impl Configs {
         choose: impl Fn(&Config) -> Option<(String, Md5)>,
     ) -> Result<Option<Found>, ReadError> {
         for _ in 0..TRIES {
-            let (config, gray, md5) = match self.look(key, &choose) {
+            let (config, gray) = match self.look(key, &choose) {
                 Ok(found) => return Ok(found),
                 Err(stored) => stored,
             };
-            // The row may be a little ahead of the index.
-            match self.store.get(&RowKey::ConfigText(key.clone(), gray.clone())).await? {
-                Some(Row::Text(text)) if md5_of(&text) == md5 => {
-                    let Some(version) = version_of(&config, &gray) else { return Ok(None) };
-                    let text = Arc::new(Text::new(text.into(), md5, version.modified));
-                    self.texts.put(key, md5, &text);
-                    return Ok(Some(Found { config, gray, text }));
-                }
-                _ => tokio::time::sleep(PAUSE).await,
+            let Some(version) = version_of(&config, &gray) else { return Ok(None) };
+            if let Some(text) = Box::pin(self.load(key, &gray, version)).await? {
+                return Ok(Some(Found { config, gray, text }));
             }
+            tokio::time::sleep(PAUSE).await;
         }
         Err(ReadError::Busy)
+    }
+
+    /// Reads the text of `version` from the store, and keeps it; none where the row is a little ahead of the index.
+    async fn load(
+        &self,
+        key: &ConfigKey,
+        gray: &str,
+        version: &Version,
+    ) -> Result<Option<Arc<Text>>, ReadError> {
+        let (&Version { md5, modified, .. }, is_long) = (version, version.size > LONG as u64);
+        let _turn = if is_long { Some(self.texts.reading.lock().await) } else { None };
+        if is_long {
+            if let Some(text) = self.texts.get(key, md5) {
+                return Ok(Some(text));
+            }
+            let newest = self.index.get(key).and_then(|config| Some(version_of(&config, gray)?.md5));
+            if newest != Some(md5) {
+                // It has changed meanwhile: each of those who waited would read it in vain.
+                return Ok(None);
+            }
+        }
+        let row = self.store.get(&RowKey::ConfigText(key.clone(), gray.to_owned())).await?;
+        let Some(Row::Text(text)) = row else { return Ok(None) };
+        let check = move || Text::checked(text, md5, modified);
+        let text = if is_long { tokio::task::spawn_blocking(check).await.ok().flatten() } else { check() };
+        Ok(text.inspect(|text| self.texts.put(key, md5, text)))
     }
 
     /// Publishes; when this answers, it is durable, and this node answers with it. Answers with what is wrong with the text,

@@ -2,6 +2,7 @@
 //! means is known to whoever declares a route or a request here; this crate knows no service and no configuration.
 
 pub mod access;
+mod around;
 pub mod grpc;
 pub mod http;
 pub mod pace;

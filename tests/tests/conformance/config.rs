@@ -1,12 +1,8 @@
 //! Configurations over HTTP, in all generations.
 
 use crate::common::node;
-use muster_tests::wait::hold;
-use muster_tests::{Config, Node, Reply, Request, encode, eventually, name};
+use muster_tests::{Config, Node, Reply, Request, encode, name};
 use serde_json::{Value, json};
-use std::io::Write;
-use std::net::TcpStream;
-use std::time::Duration;
 
 const V1: &str = "/nacos/v1/cs/configs";
 
@@ -109,39 +105,6 @@ fn c012_c013_ten_mebibytes_fit_and_no_more() {
     let found = node.http().send(&Request::new("GET", format!("{V1}?dataId=large&group=G")).held());
     assert_eq!(found.body.len(), text.len());
     publish(&format!("{text}y")).has(400, "invalid content, over 10485760");
-}
-
-#[test]
-fn long_lists_that_nobody_reads_take_little_memory_and_hold_up_no_short_one() {
-    let (node, text) = (Node::start(), "x".repeat(1 << 20));
-    for id in 0..16 {
-        let body = format!("dataId=long-{id:02}&group=G&content={text}");
-        node.http().send(&Request::new("POST", V1).form(body).held()).is(200, "true");
-    }
-    let list = |id: &str| format!("{V1}?search=blur&dataId={id}&group=&pageNo=1&pageSize=100");
-    let whole = |id: &str| -> Vec<_> {
-        let page = node.http().send(&Request::new("GET", list(id)).held()).json();
-        page["pageItems"].as_array().expect("items").iter().map(|item| item["content"] == text).collect()
-    };
-    assert_eq!(whole("long-*"), [true; 16]);
-    let before = node.resident();
-    let unread: Vec<_> = (0..40)
-        .map(|_| {
-            let mut client = TcpStream::connect(node.http().addr).expect("a connection");
-            let request = format!("GET {} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", list("long-*"));
-            client.write_all(request.as_bytes()).expect("it is sent");
-            client.set_nonblocking(true).expect("a socket");
-            client
-        })
-        .collect();
-    let answered = || unread.iter().filter(|client| client.peek(&mut [0]).is_ok()).count();
-    eventually(Duration::from_secs(20), || hold(answered() >= 4, || format!("{} are answered", answered())));
-    assert_eq!(whole("long-00"), [true], "it needs no turn");
-    let grown = node.resident().saturating_sub(before);
-    // All of them are 640 MiB.
-    assert!(answered() == 4 && grown < 100 << 20, "{} answered, {} MiB more", answered(), grown >> 20);
-    drop(unread);
-    assert_eq!(whole("long-*"), [true; 16], "whoever goes gives his turn back");
 }
 
 #[test]

@@ -15,6 +15,7 @@ mod common;
 mod config;
 mod config_fuzzy;
 mod config_listen;
+mod config_long;
 mod config_transfer;
 mod filters;
 mod grants;

@@ -180,16 +180,20 @@ async fn query(ask: &Ask<'_, Listeners>, named: Named) -> Outcome {
         let (result_code, error_code) = (codes::FAIL, NOT_FOUND);
         let missing =
             Missing { result_code, error_code, message, last_modified: 0, beta: false, success: false };
-        return Ok(Payload::json(ask.answer, &missing));
+        return Ok(Payload::json(ask.answer, &missing).into());
     };
-    Ok(ask.reply(Queried {
-        content: found.text(),
+    let queried = |content| Queried {
+        content,
         md5: version.md5.to_string(),
         content_type: version.kind.word(),
         encrypted_data_key: &version.encrypted_key,
         last_modified: version.modified.0,
         beta: matches!(found.rule(), Some(GrayRule::Beta(_))),
-    }))
+    };
+    match found.text.json() {
+        Some(json) => ask.reply_around(queried(""), "content", json),
+        None => Ok(ask.reply(queried(found.text()))),
+    }
 }
 
 /// `ConfigPublishRequest`.

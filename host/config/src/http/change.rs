@@ -1,6 +1,6 @@
 //! Both sides of a change in one answer. Source: Nacos 2.5 `ConfigHistoryInfoDetail`.
 
-use super::history::{date, gray_name, more, publish_type};
+use super::history::{date, gray_name, more, publish_type, sent, turn};
 use super::views::tenant;
 use super::{Call, ask};
 use muster_core::config::{ConfigKey, Operation, Past};
@@ -38,6 +38,7 @@ impl Side {
 pub(super) async fn v2(call: &Call<'_>) -> Outcome {
     let (key, number) = (ask::key(call)?, call.params.required_number("nid")?);
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
+    let turn = turn(call).await?;
     let (past, text) = call.app.configs.past_text(&key, number).await?.ok_or_else(missing)?;
     let this = Side::of(&past, &text);
     // A record of a new text has that, others what there was before.
@@ -47,7 +48,7 @@ pub(super) async fn v2(call: &Call<'_>) -> Outcome {
         Operation::Update => (this, after(call, &key, number, &past).await?),
     };
     let at = date(past.at.0);
-    reply::data(&json!({
+    let change = json!({
         "id": number,
         "lastId": -1,
         "dataId": key.data_id(),
@@ -69,7 +70,8 @@ pub(super) async fn v2(call: &Call<'_>) -> Outcome {
         "updateExtInfo": after.more,
         "createdTime": at,
         "lastModifiedTime": at,
-    }))
+    });
+    Ok(sent(turn, reply::enveloped(change)))
 }
 
 /// What an update led to: what the next change of the same version replaced, or what there is now.

@@ -10,11 +10,13 @@ use muster_core::Millis;
 use muster_core::config::{ConfigKey, Operation, Past};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::reply;
+use muster_protocols::http::reply::{self, Reply};
 use muster_protocols::http::router::Outcome;
 use serde::Serialize;
 use serde_json::{Map, Value};
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// A record of v1 and v2.
 #[derive(Serialize)]
@@ -224,28 +226,46 @@ async fn previous(call: &Call<'_>, write: Write) -> Result<Option<Value>, ApiErr
     write(&key, number, &past, text.as_deref()).map(Some)
 }
 
-fn there(found: Option<Value>) -> Outcome {
-    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
-    reply::data(&found.ok_or_else(missing)?)
+/// A turn to read texts of the past, which are not shared: to be kept until they are sent.
+pub(super) async fn turn(call: &Call<'_>) -> Result<OwnedSemaphorePermit, ApiError> {
+    Arc::clone(&call.app.past_texts).acquire_owned().await.map_err(|error| ApiError::fault(&error))
 }
 
-fn there_or_blank(found: Option<Value>) -> Outcome {
-    found.map_or_else(|| Ok(reply::text(StatusCode::OK, "")), |found| reply::json(&found))
+/// Sends `record`, and ends the turn with that.
+pub(super) fn sent(turn: OwnedSemaphorePermit, record: impl Serialize + Send + 'static) -> Reply {
+    reply::json_while_sent(move |source| {
+        let _turn = turn;
+        serde_json::to_writer(source, &record)
+    })
+}
+
+async fn there(call: &Call<'_>, find: impl Future<Output = Result<Option<Value>, ApiError>>) -> Outcome {
+    let turn = turn(call).await?;
+    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
+    Ok(sent(turn, reply::enveloped(find.await?.ok_or_else(missing)?)))
+}
+
+async fn there_or_blank(
+    call: &Call<'_>,
+    find: impl Future<Output = Result<Option<Value>, ApiError>>,
+) -> Outcome {
+    let turn = turn(call).await?;
+    Ok(find.await?.map_or_else(|| reply::text(StatusCode::OK, ""), |found| sent(turn, found)))
 }
 
 pub(super) async fn v1(call: &Call<'_>) -> Outcome {
     if call.params.get("search") == Some("accurate") {
         return reply::json(&list(call, old).await?);
     }
-    there_or_blank(one(call, old).await?)
+    there_or_blank(call, one(call, old)).await
 }
 
 pub(super) async fn v1_previous(call: &Call<'_>) -> Outcome {
-    there_or_blank(previous(call, old).await?)
+    there_or_blank(call, previous(call, old)).await
 }
 
 pub(super) async fn v2(call: &Call<'_>) -> Outcome {
-    there(one(call, old).await?)
+    there(call, one(call, old)).await
 }
 
 pub(super) async fn v2_list(call: &Call<'_>) -> Outcome {
@@ -253,11 +273,11 @@ pub(super) async fn v2_list(call: &Call<'_>) -> Outcome {
 }
 
 pub(super) async fn v2_previous(call: &Call<'_>) -> Outcome {
-    there(previous(call, old).await?)
+    there(call, previous(call, old)).await
 }
 
 pub(super) async fn v3(call: &Call<'_>) -> Outcome {
-    there(one(call, new).await?)
+    there(call, one(call, new)).await
 }
 
 pub(super) async fn v3_list(call: &Call<'_>) -> Outcome {
@@ -265,7 +285,7 @@ pub(super) async fn v3_list(call: &Call<'_>) -> Outcome {
 }
 
 pub(super) async fn v3_previous(call: &Call<'_>) -> Outcome {
-    there(previous(call, new).await?)
+    there(call, previous(call, new)).await
 }
 
 /// All configurations of a namespace, as v1 lists them.

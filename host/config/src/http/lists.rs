@@ -5,15 +5,11 @@ use super::views::{Basic, Item, Known};
 use muster_core::config::{Config, ConfigKey};
 use muster_protocols::http::reply::{self, Body, enveloped};
 use muster_protocols::http::router::Outcome;
-use muster_protocols::http::stream::stream;
 use muster_protocols::http::{ApiError, Page};
 use serde::Serialize;
-use std::io::{self, Write};
+use std::io::Write;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
-
-/// Long lists that are under way at a time.
-pub(super) const TURNS: usize = 4;
 
 /// Whether so many configurations, with so many bytes of texts, need a turn.
 pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
@@ -47,30 +43,22 @@ pub(super) enum Form {
 impl Listed {
     /// The answer with it.
     pub(super) fn reply(self, form: Form) -> Outcome {
-        if self.turn.is_none() {
-            let mut json = Vec::new();
-            self.write(form, &mut json).map_err(|error| ApiError::fault(&error))?;
-            return Ok(reply::json_body(Body::of(json)));
+        if self.turn.is_some() {
+            return Ok(reply::json_while_sent(move |source| self.write(form, source)));
         }
-        let (mut source, stream) = stream();
-        // It ends with the connection, and when nothing is read.
-        tokio::task::spawn_blocking(move || {
-            if let Err(error) = self.write(form, &mut source) {
-                tracing::debug!(%error, "a list was not read to its end");
-            }
-        });
-        Ok(reply::json_stream(stream))
+        let mut json = Vec::new();
+        self.write(form, &mut json).map_err(|error| ApiError::fault(&error))?;
+        Ok(reply::json_body(Body::of(json)))
     }
 
-    fn write(&self, form: Form, out: &mut impl Write) -> io::Result<()> {
-        let json = &mut serde_json::Serializer::new(&mut *out);
+    fn write(&self, form: Form, out: impl Write) -> serde_json::Result<()> {
+        let json = &mut serde_json::Serializer::new(out);
         match form {
             Form::Page => Item::page(self).serialize(json),
-            Form::V3Page => enveloped(&Basic::page(self)).serialize(json),
+            Form::V3Page => enveloped(Basic::page(self)).serialize(json),
             Form::V1All => Known::all(self).serialize(json),
-            Form::V2All => enveloped(&Known::all(self)).serialize(json),
-            Form::V3All => enveloped(&Basic::all(self)).serialize(json),
-        }?;
-        out.flush()
+            Form::V2All => enveloped(Known::all(self)).serialize(json),
+            Form::V3All => enveloped(Basic::all(self)).serialize(json),
+        }
     }
 }

@@ -34,6 +34,8 @@ use tokio::sync::Semaphore;
 
 /// Searches in all texts, and exports, at a time. Source: Nacos `ConfigControllerV3`, two workers.
 const TEXT_SEARCHES: usize = 2;
+/// Long lists that are under way at a time; and as many records of the past with their texts.
+const LONG_ANSWERS: usize = 4;
 
 /// A request to one of these routes.
 type Call<'a> = muster_protocols::http::Call<'a, Centre>;
@@ -45,6 +47,8 @@ pub struct Centre {
     text_searches: Arc<Semaphore>,
     /// how many long lists may be under way at a time
     long_lists: Arc<Semaphore>,
+    /// and how many texts of the past
+    past_texts: Arc<Semaphore>,
     status: Arc<NodeStatus>,
     /// the namespaces that anything else is in
     used: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
@@ -60,9 +64,9 @@ impl Centre {
         used: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
         links: Option<Links>,
     ) -> Arc<Self> {
-        let text_searches = Arc::new(Semaphore::new(TEXT_SEARCHES));
-        let long_lists = Arc::new(Semaphore::new(lists::TURNS));
-        Arc::new(Self { configs, text_searches, long_lists, status, used: Box::new(used), links })
+        let [text_searches, long_lists, past_texts] =
+            [TEXT_SEARCHES, LONG_ANSWERS, LONG_ANSWERS].map(|turns| Arc::new(Semaphore::new(turns)));
+        Arc::new(Self { configs, text_searches, long_lists, past_texts, status, used: Box::new(used), links })
     }
 }
 

@@ -1,4 +1,4 @@
-//! A text as a reply of its own, with what clients want to know of it in headers.
+//! A text in a reply: within JSON, or by itself with what clients want to know of it in headers.
 
 use crate::Found;
 use ::http::HeaderMap;
@@ -6,10 +6,10 @@ use ::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, EXPIRES, HeaderName, HeaderValue, LAST_MODIFIED,
     PRAGMA,
 };
-use bytes::Bytes;
 use muster_core::config::{GrayRule, Kind};
-use muster_protocols::http::reply::{Body, Reply};
-use std::sync::Arc;
+use muster_protocols::http::reply::{self, Body, Reply};
+use muster_protocols::http::router::Outcome;
+use serde::Serialize;
 
 const TYPE: HeaderName = HeaderName::from_static("config-type");
 const MD5: HeaderName = HeaderName::from_static("content-md5");
@@ -33,29 +33,21 @@ fn media_type(kind: Kind) -> HeaderValue {
     }
 }
 
-/// Bytes of a text from which on it is sent from where it is kept; a shorter one is quicker to copy.
-const LONG: usize = 4 << 10;
-
-/// A text that several replies send at a time.
-struct Shared(Arc<str>);
-
-impl AsRef<[u8]> for Shared {
-    fn as_ref(&self) -> &[u8] {
-        self.0.as_bytes()
-    }
-}
-
-fn shared(text: &Arc<str>) -> Bytes {
-    if text.len() < LONG {
-        Bytes::copy_from_slice(text.as_bytes())
-    } else {
-        Bytes::from_owner(Shared(text.clone()))
+/// The JSON of what `view` makes of the text, which it has in `field`.
+pub(super) fn within<'a, T: Serialize>(
+    found: &'a Found,
+    field: &str,
+    view: impl FnOnce(&'a str) -> T,
+) -> Outcome {
+    match found.text.json() {
+        Some(json) => reply::json_around(&view(""), field, json),
+        None => reply::json(&view(found.text())),
     }
 }
 
 /// The text, byte for byte.
 pub(super) fn bare(found: &Found) -> Reply {
-    let mut reply = Reply::new(Body::of(shared(found.text())));
+    let mut reply = Reply::new(Body::of(found.text.bytes()));
     let headers = reply.headers_mut();
     // as many as there are, in one allocation
     headers.reserve(12);

@@ -99,7 +99,7 @@ async fn show_all(call: &Call<'_>) -> Outcome {
         return Ok(reply::text(StatusCode::OK, ""));
     };
     let Some(version) = found.version() else { return Ok(reply::text(StatusCode::OK, "")) };
-    reply::json(&All::new(&key, found.config(), version, found.text()))
+    text::within(&found, "content", |content| All::new(&key, found.config(), version, content))
 }
 
 async fn catalog(call: &Call<'_>) -> Outcome {
@@ -119,10 +119,10 @@ struct Told<'a, T> {
 async fn beta(call: &Call<'_>) -> Outcome {
     let key = ask::key(call)?;
     let found = call.app.configs.version(&key, BETA).await?;
-    let shown = found.as_ref().and_then(|found| {
-        Some(Beta::new(&key, found.config().id, (found.version()?, found.rule()?), found.text()))
-    });
-    reply::json(&Told { code: 200, message: "query beta ok", data: shown })
+    let told = |data| Told { code: 200, message: "query beta ok", data };
+    let shown = found.as_ref().and_then(|found| Some((found, (found.version()?, found.rule()?))));
+    let Some((found, version)) = shown else { return reply::json(&told(None)) };
+    text::within(found, "content", |content| told(Some(Beta::new(&key, found.config().id, version, content))))
 }
 
 async fn delete(call: &Call<'_>) -> Outcome {

@@ -38,7 +38,7 @@ fn get_at_once(call: &Call<'_>) -> Option<Outcome> {
 
 fn text_of(found: Option<Found>) -> Outcome {
     let found = found.ok_or_else(|| ApiError::not_found(codes::RESOURCE_NOT_FOUND, text::MISSING))?;
-    let mut reply = reply::data(&**found.text())?;
+    let mut reply = text::within(&found, "data", reply::enveloped)?;
     text::describe(reply.headers_mut(), &found);
     Ok(reply)
 }

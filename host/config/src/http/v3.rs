@@ -4,7 +4,7 @@ use super::Call;
 use super::Centre;
 use super::lists::Form;
 use super::views::Detail;
-use super::{ask, history, listen, search, transfer, v2};
+use super::{ask, history, listen, search, text, transfer, v2};
 use crate::Found;
 use crate::archive::Style;
 use ::http::StatusCode;
@@ -82,19 +82,21 @@ fn queried(found: Option<Found>) -> Outcome {
     let missing = || reply::result(StatusCode::OK, code, code.message, &Value::Null);
     let Some(found) = found else { return missing() };
     let Some(version) = found.version() else { return missing() };
-    reply::data(&Queried {
-        result_code: 200,
-        error_code: 0,
-        message: None,
-        request_id: None,
-        content: found.text(),
-        encrypted_data_key: &version.encrypted_key,
-        content_type: version.kind.word(),
-        md5: version.md5.to_string(),
-        last_modified: version.modified.0,
-        tag: None,
-        beta: matches!(found.rule(), Some(GrayRule::Beta(_))),
-        success: true,
+    text::within(&found, "content", |content| {
+        reply::enveloped(Queried {
+            result_code: 200,
+            error_code: 0,
+            message: None,
+            request_id: None,
+            content,
+            encrypted_data_key: &version.encrypted_key,
+            content_type: version.kind.word(),
+            md5: version.md5.to_string(),
+            last_modified: version.modified.0,
+            tag: None,
+            beta: matches!(found.rule(), Some(GrayRule::Beta(_))),
+            success: true,
+        })
     })
 }
 
@@ -104,7 +106,8 @@ async fn detail(call: &Call<'_>, gray: &str, missing: &'static str) -> Outcome {
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, missing);
     let found = call.app.configs.version(&key, gray).await?.ok_or_else(missing)?;
     let version = found.version().ok_or_else(missing)?;
-    reply::data(&Detail::new(&key, found.config(), (version, found.rule()), found.text()))
+    let detail = |content| Detail::new(&key, found.config(), (version, found.rule()), content);
+    text::within(&found, "content", |content| reply::enveloped(detail(content)))
 }
 
 async fn get(call: &Call<'_>) -> Outcome {

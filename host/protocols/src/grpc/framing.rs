@@ -2,6 +2,7 @@
 //! node sends is mostly one list for many: all transports share its bytes until they write them, and a
 //! connection that is silent has no buffers. Source: gRPC over HTTP/2, `PROTOCOL-HTTP2.md`.
 
+use super::answer::Answer;
 use super::payload::Payload;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::SendStream;
@@ -139,10 +140,10 @@ pub(super) fn end(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
 }
 
 /// Sends a whole reply: one message, or why there is none.
-pub(super) fn reply(respond: &mut SendResponse<Bytes>, answer: Result<Bytes, Status>) {
+pub(super) fn reply(respond: &mut SendResponse<Bytes>, answer: Result<Answer, Status>) {
     let sent = match answer {
         Ok(message) => begin(respond).and_then(|mut stream| {
-            stream.send_data(message, false)?;
+            message.pieces().try_for_each(|piece| stream.send_data(piece, false))?;
             end(&mut stream)
         }),
         Err(status) => respond.send_response(status.into_http(), true).map(drop),

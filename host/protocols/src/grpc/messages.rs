@@ -79,8 +79,8 @@ pub(super) struct Reply<T: Serialize> {
 
 impl<T: Serialize> Reply<T> {
     /// Success.
-    pub(super) fn payload(kind: &str, rest: T) -> Payload {
-        Payload::json(kind, &Self { result_code: codes::SUCCESS, error_code: 0, rest, success: true })
+    pub(super) const fn of(rest: T) -> Self {
+        Self { result_code: codes::SUCCESS, error_code: 0, rest, success: true }
     }
 }
 

@@ -4,6 +4,7 @@
 //! in `stream`, silent connections closed in `life`. What is sent over a stream is a [`Question`]; what else has to know of
 //! connections that come and go is a [`Module`].
 
+mod answer;
 mod connection;
 mod connections;
 mod corked;
@@ -24,6 +25,7 @@ mod stream;
 mod table;
 mod transport;
 
+pub use answer::Answer;
 pub use connection::{Connection, Place, Question, Setup, Source};
 pub use counters::{GrpcCounters, LATENCY_BOUNDS, OUTCOMES, Requests};
 pub use loader::Loaded;

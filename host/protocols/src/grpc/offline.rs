@@ -41,8 +41,9 @@ impl Offline {
     /// `message` is no payload. The transport refuses it then.
     pub async fn unary(&self, message: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = <Payload as Message>::decode(message)?;
-        let answer = requests::answer(&self.server, &self.connection, &request).await.framed();
-        Ok(answer.get(5..).unwrap_or_default().to_vec())
+        let answer = requests::answer(&self.server, &self.connection, &request).await;
+        // without the flag and the length
+        Ok(answer.pieces().flatten().skip(5).collect())
     }
 
     /// Takes a message of the stream.

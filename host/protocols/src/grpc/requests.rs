@@ -1,11 +1,12 @@
 //! Unary requests: the exact order of checks, then the handler of the type. Source: Nacos `GrpcRequestAcceptor`.
 
 use super::Server;
+use super::answer::Answer;
 use super::connection::{Connection, Source};
 use super::messages::{Empty, Failure, Reply, codes};
 use super::payload::Payload;
 use super::refusal::Refusal;
-use super::table::{Ended, Row, Table};
+use super::table::{Ended, Outcome, Row, Table};
 use crate::access::{Credentials, Denied, Guard, admit, is_free};
 use crate::pace;
 use muster_base::status::Status;
@@ -56,19 +57,19 @@ impl Table {
 struct Named {}
 
 /// Answers one unary call that came over `connection`, and counts how that went.
-pub(super) async fn answer(server: &Server, connection: &Arc<Connection>, request: &Payload) -> Payload {
+pub(super) async fn answer(server: &Server, connection: &Arc<Connection>, request: &Payload) -> Answer {
     let began = Instant::now();
     let Some(served) = server.served.get() else {
-        return starting().payload("ErrorResponse");
+        return starting().payload("ErrorResponse").into();
     };
     let table = &served.table;
     let row = table.row(request.kind());
     let outcome = checked_and_handled(server, connection, request, (row, &served.guard)).await;
     let (answer, ended) = match outcome {
         Ok(response) => (response, Ended::Answered),
-        Err(Refusal::Error(failure)) => (failure.payload("ErrorResponse"), Ended::of(&failure)),
+        Err(Refusal::Error(failure)) => (failure.payload("ErrorResponse").into(), Ended::of(&failure)),
         Err(Refusal::Own(failure)) => {
-            (failure.payload(row.map_or("ErrorResponse", |row| row.answer)), Ended::of(&failure))
+            (failure.payload(row.map_or("ErrorResponse", |row| row.answer)).into(), Ended::of(&failure))
         }
     };
     let took = began.elapsed();
@@ -92,7 +93,7 @@ async fn checked_and_handled(
     connection: &Arc<Connection>,
     request: &Payload,
     (row, guard): (Option<&Row>, &Arc<dyn Guard>),
-) -> Result<Payload, Refusal> {
+) -> Outcome {
     let kind = request.kind();
     if row.is_some() && connection.setup().is_none() && connection.has_stream() {
         // The setup was sent before this, on the stream; it only has not been read yet.
@@ -106,7 +107,7 @@ async fn checked_and_handled(
     }
     let Some(row) = row else {
         let check = ServerCheck { connection_id: &connection.id, support_ability_negotiation: true };
-        return Ok(Reply::payload("ServerCheckResponse", check));
+        return Ok(Payload::json("ServerCheckResponse", &Reply::of(check)).into());
     };
     connection.seen(server.clock.now());
     pace::take(&row.paces, || connection.remote.ip())?;

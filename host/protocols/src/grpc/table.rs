@@ -1,15 +1,18 @@
 //! Which handler answers which request: one table, with a line for each type that says what is decoded, which right it needs,
 //! what answers, and the type of the answer.
 
+use super::answer::Answer;
 use super::connection::Connection;
 use super::counters::{OUTCOMES, Requests};
 use super::messages::{Failure, Reply, codes};
 use super::payload::Payload;
 use super::refusal::Refusal;
 use crate::access::Denied;
+use crate::around::around;
 use crate::pace::{Pace, Paces};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use muster_base::incident::incident;
 use muster_base::tally::Tally;
 use muster_core::access::{Action, Place, Right, Thing, Who};
 use serde::Serialize;
@@ -18,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// What a handler answers.
-pub type Outcome = Result<Payload, Refusal>;
+pub type Outcome = Result<Answer, Refusal>;
 /// What an asynchronous handler answers.
 pub type Answering<'a> = BoxFuture<'a, Outcome>;
 
@@ -52,13 +55,22 @@ impl<S> Ask<'_, S> {
     }
 
     /// Success, with whatever else it says.
-    pub fn reply(&self, rest: impl Serialize) -> Payload {
-        Reply::payload(self.answer, rest)
+    pub fn reply(&self, rest: impl Serialize) -> Answer {
+        Payload::json(self.answer, &Reply::of(rest)).into()
+    }
+
+    /// The same with `value`, which is JSON and is not copied, in the place of the empty text of `field`.
+    ///
+    /// # Errors
+    /// `errorCode` 500 where `rest` has no such field.
+    pub fn reply_around(&self, rest: impl Serialize, field: &str, value: Bytes) -> Outcome {
+        let failed = |error| Refusal::Own(Failure::fixed(codes::FAIL, incident(&error)));
+        Ok(Answer::of_pieces(self.answer, around(&Reply::of(rest), field, value).map_err(failed)?))
     }
 
     /// A body that is encoded already.
-    pub fn encoded(&self, json: impl Into<Bytes>) -> Payload {
-        Payload::new(self.answer, json)
+    pub fn encoded(&self, json: impl Into<Bytes>) -> Answer {
+        Payload::new(self.answer, json).into()
     }
 }
 

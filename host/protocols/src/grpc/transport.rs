@@ -146,7 +146,7 @@ async fn call(
 ) {
     let answer = tokio::select! {
         biased;
-        answer = async { Ok(requests::answer(server, connection, &up.only().await?).await.framed()) } => answer,
+        answer = async { Ok(requests::answer(server, connection, &up.only().await?).await) } => answer,
         _ = poll_fn(|context| respond.poll_reset(context)) => return,
         // in a block, so that only a call that waits looks at the clock
         () = async { tokio::time::sleep(REQUEST).await } => {

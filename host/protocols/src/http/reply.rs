@@ -2,13 +2,15 @@
 
 use super::codes::{self, Code};
 use super::error::ApiError;
-use super::stream::Stream;
+use super::stream::{Source, Stream, stream};
+use crate::around::around;
 use bytes::Bytes;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body::{Frame, SizeHint};
 use serde::Serialize;
 use std::convert::Infallible;
+use std::io::{self, Write};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -126,8 +128,15 @@ pub fn empty(status: StatusCode) -> Reply {
     reply
 }
 
-/// JSON that is made while it is sent.
-pub fn json_stream(stream: Stream) -> Reply {
+/// JSON that `write` makes while it is sent, on a thread that may wait. It is dropped when all was written, when the client has
+/// gone, or has read nothing for a minute.
+pub fn json_while_sent(write: impl FnOnce(&mut Source) -> serde_json::Result<()> + Send + 'static) -> Reply {
+    let (mut source, stream) = stream();
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = write(&mut source).map_err(io::Error::from).and_then(|()| source.flush()) {
+            tracing::debug!(%error, "an answer was not sent to its end");
+        }
+    });
     reply(StatusCode::OK, JSON, Body::streamed(stream))
 }
 
@@ -158,6 +167,15 @@ pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<Reply, ApiError> {
     json_with(StatusCode::OK, value)
 }
 
+/// `frame` as JSON, with `value`, which is JSON and is not copied, in the place of the empty text of `field`.
+///
+/// # Errors
+/// [`ApiError`] (500) when it cannot be encoded, or has no such field.
+pub fn json_around(frame: &impl Serialize, field: &str, value: Bytes) -> Result<Reply, ApiError> {
+    let pieces = around(frame, field, value).map_err(|error| ApiError::fault(&error))?;
+    Ok(json_body(Body(Some(Box::new(Content::Pieces(pieces))))))
+}
+
 /// `value` as JSON, under `status`.
 ///
 /// # Errors
@@ -185,14 +203,14 @@ pub fn refusal(status: StatusCode, message: &str, path: &str) -> Reply {
 
 /// The envelope of v2 and v3.
 #[derive(Serialize)]
-struct Envelope<'a, T: ?Sized> {
+struct Envelope<'a, T> {
     code: u32,
     message: &'a str,
-    data: &'a T,
+    data: T,
 }
 
 /// What [`data`] encodes.
-pub fn enveloped<T: Serialize + ?Sized>(data: &T) -> impl Serialize {
+pub fn enveloped(data: impl Serialize) -> impl Serialize {
     Envelope { code: codes::SUCCESS.number, message: codes::SUCCESS.message, data }
 }
 

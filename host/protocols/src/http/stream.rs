@@ -60,11 +60,12 @@ pub fn stream() -> (Source, Stream) {
 
 impl Write for Source {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.next.extend_from_slice(bytes);
-        if self.next.len() >= PIECE {
+        let taken = bytes.len().min(PIECE - self.next.len());
+        self.next.extend_from_slice(&bytes[..taken]);
+        if self.next.len() == PIECE {
             self.flush()?;
         }
-        Ok(bytes.len())
+        Ok(taken)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -104,6 +105,15 @@ mod tests {
         assert!(read.to_bytes() == written);
         writer.await.unwrap().unwrap();
         assert_eq!(Arc::strong_count(&open), 1);
+    }
+
+    #[tokio::test]
+    async fn one_long_write_goes_in_pieces_too() {
+        let (mut source, mut stream) = stream();
+        let writer = tokio::task::spawn_blocking(move || source.write_all(&vec![0; 10 * PIECE]));
+        assert_eq!(stream.pieces.recv().await.unwrap().len(), PIECE);
+        drop(stream);
+        assert!(writer.await.unwrap().is_err(), "it waited for the reader");
     }
 
     #[tokio::test]

@@ -65,7 +65,7 @@ pub(super) async fn watch(ask: &Ask<'_, Services>, request: WatchRequest) -> Out
     })?;
     ask.allow(pattern.place(Thing::Services))?;
     let failure = |error_code, message: &str| {
-        Failure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind)
+        Failure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind).into()
     };
     if !services.watches().watch(&connection.id, pattern.clone(), request.initializing) {
         return Ok(failure(50310, "fuzzy watch pattern over limit"));

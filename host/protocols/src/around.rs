@@ -1,0 +1,34 @@
+//! JSON around a long value that is encoded once, and shared by all who are sent it.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::ser::Error as _;
+
+/// `frame` as JSON, with `value`, which is JSON, in the place of the empty text of its first `field`: what goes before the value,
+/// the value, and what goes behind it.
+///
+/// # Errors
+/// `frame` cannot be encoded, or has no such field.
+pub(crate) fn around(frame: &impl Serialize, field: &str, value: Bytes) -> serde_json::Result<[Bytes; 3]> {
+    // No text can have this in it: there its quotes would be escaped.
+    let (json, blank) = (serde_json::to_string(frame)?, format!(r#""{field}":"""#));
+    let at = json.find(&blank).ok_or_else(|| serde_json::Error::custom(format!("there is no {blank}")))?;
+    let (json, end) = (Bytes::from(json), at + blank.len());
+    Ok([json.slice(..end - 2), value, json.slice(end..)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn the_value_takes_the_place_of_its_field_whatever_other_texts_say() {
+        for other in [r#""content":"""#, r#"x"content"#, "content", "\\"] {
+            let frame = |content| json!({"a": other, "b": "", "data": {"content": content, "z": other}});
+            let pieces = around(&frame(""), "content", r#""long\n""#.into()).unwrap();
+            assert_eq!(serde_json::from_slice::<Value>(&pieces.concat()).unwrap(), frame("long\n"));
+        }
+        assert!(around(&json!({"content": null}), "content", "1".into()).is_err());
+    }
+}

@@ -1,0 +1,119 @@
+//! Long texts and lists: whole for each reader, and not in the node's memory once for each.
+
+use muster_tests::grpc::SETUP;
+use muster_tests::wait::hold;
+use muster_tests::{Grpc, Node, Reply, Request, encode, eventually};
+use std::io::Write;
+use std::net::TcpStream;
+use std::time::Duration;
+
+const V1: &str = "/nacos/v1/cs/configs";
+const MIB: usize = 1 << 20;
+
+fn publish(node: &Node, id: &str, text: &str, more: &str) {
+    let body = format!("dataId={id}&group=G&content={}{more}", encode(text));
+    node.http().send(&Request::new("POST", V1).form(body).held()).is(200, "true");
+}
+
+fn get(node: &Node, target: &str) -> Reply {
+    node.http().send(&Request::new("GET", target).held())
+}
+
+/// Clients that have asked for `target`, and read nothing.
+fn unread(node: &Node, target: &str, count: usize) -> Vec<TcpStream> {
+    let ask = |_| {
+        let mut client = TcpStream::connect(node.http().addr).expect("a connection");
+        let request = format!("GET {target} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
+        client.write_all(request.as_bytes()).expect("it is sent");
+        client.set_nonblocking(true).expect("a socket");
+        client
+    };
+    (0..count).map(ask).collect()
+}
+
+/// How many of them an answer has begun for, as soon as that is `least`.
+#[track_caller]
+fn answered(clients: &[TcpStream], least: usize) -> usize {
+    eventually(Duration::from_secs(60), || {
+        let count = clients.iter().filter(|client| client.peek(&mut [0]).is_ok()).count();
+        hold(count >= least, || format!("{count} are answered")).map(|()| count)
+    })
+}
+
+#[test]
+fn a_long_text_is_the_same_in_every_answer_that_has_it() {
+    let (node, text) = (Node::start(), "\"content\":\"\" \\ \u{1F600}\t\u{1}\r\n".repeat(5_000));
+    publish(&node, "long", &text, "&desc=%22content%22%3A%22%22");
+    let beta = Request::new("POST", V1).header("betaIps", "127.0.0.9");
+    node.http().send(&beta.form(format!("dataId=long&group=G&content={}", encode(&text)))).is(200, "true");
+    for (target, place) in [
+        ("v1/cs/configs?show=all", "/content"),
+        ("v1/cs/configs?beta=true", "/data/content"),
+        ("v2/cs/config?", "/data"),
+        ("v3/client/cs/config?", "/data/content"),
+        ("v3/admin/cs/config?", "/data/content"),
+    ] {
+        let json = get(&node, &format!("/nacos/{target}&dataId=long&group=G&groupName=G")).json();
+        assert!(json.pointer(place).is_some_and(|content| *content == text), "{target}");
+    }
+    assert!(get(&node, &format!("{V1}?dataId=long&group=G")).body == text);
+}
+
+#[test]
+fn readers_of_a_long_text_share_one_copy_of_it() {
+    // More than the cache takes.
+    let (node, text) = (Node::start(), "x".repeat(5 * MIB));
+    publish(&node, "long", &text, "");
+    let clients: Vec<_> = (0..20).map(|_| Grpc::connect(node.grpc()).set_up(SETUP)).collect();
+    let grown = node.peak_growth(|| {
+        let paths = ["v1/cs/configs", "v2/cs/config", "v3/client/cs/config"];
+        let waiting =
+            paths.map(|path| unread(&node, &format!("/nacos/{path}?dataId=long&group=G&groupName=G"), 20));
+        assert!(waiting.iter().all(|clients| answered(clients, 20) == 20));
+        let read = |client: &Grpc| client.ask("ConfigQueryRequest", r#"{"dataId":"long","group":"G"}"#);
+        std::thread::scope(|threads| {
+            for client in &clients {
+                threads.spawn(|| assert!(read(client).json["content"] == text));
+            }
+        });
+    });
+    // A copy for each reader of one kind is 100 MiB.
+    assert!(grown < 70 << 20, "{} MiB more", grown >> 20);
+}
+
+#[test]
+fn few_texts_of_the_past_are_sent_at_a_time() {
+    let (node, text) = (Node::start(), "x".repeat(8 * MIB));
+    publish(&node, "long", &text, "");
+    let past = node.get("/nacos/v1/cs/history?search=accurate&dataId=long&group=G").json();
+    let number = past["pageItems"][0]["id"].as_str().expect("a number");
+    let record = format!("/nacos/v1/cs/history?dataId=long&group=G&nid={number}");
+    let waiting = unread(&node, &record, 10);
+    answered(&waiting, 4);
+    // As much work as all of them are.
+    for _ in &waiting {
+        assert!(get(&node, &format!("{V1}?dataId=long&group=G")).body == text, "clients need no turn");
+    }
+    assert_eq!(answered(&waiting, 4), 4);
+    drop(waiting);
+    assert!(get(&node, &record).json()["content"] == text, "whoever goes gives his turn back");
+}
+
+#[test]
+fn few_long_lists_are_sent_at_a_time_and_hold_up_no_short_one() {
+    let (node, text) = (Node::start(), "x".repeat(MIB));
+    (0..8).for_each(|id| publish(&node, &format!("long-{id}"), &text, ""));
+    let list = |id: &str| format!("{V1}?search=blur&dataId={id}&group=&pageNo=1&pageSize=100");
+    let whole = |id: &str| -> Vec<_> {
+        let page = get(&node, &list(id)).json();
+        page["pageItems"].as_array().expect("items").iter().map(|item| item["content"] == text).collect()
+    };
+    let grown = node.peak_growth(|| {
+        let waiting = unread(&node, &list("long-*"), 40);
+        answered(&waiting, 4);
+        assert_eq!((whole("long-0"), answered(&waiting, 4)), (vec![true], 4));
+    });
+    // All of them are 320 MiB.
+    assert!(grown < 100 << 20, "{} MiB more", grown >> 20);
+    assert_eq!(whole("long-*"), [true; 8], "whoever goes gives his turn back");
+}
