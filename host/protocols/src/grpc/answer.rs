@@ -3,6 +3,9 @@
 use super::payload::{Payload, start};
 use bytes::Bytes;
 
+/// Bytes up to which a body is put together: it fits into one frame of HTTP/2.
+const COPIED: usize = 15 << 10;
+
 /// One message. A long part of it may be shared with other answers.
 #[derive(Debug)]
 pub struct Answer {
@@ -13,11 +16,17 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Of type `kind`, with a body in three pieces of which only the first is copied.
-    pub(super) fn of_pieces(kind: &str, [head, shared, tail]: [Bytes; 3]) -> Self {
-        let mut first = start(kind, head.len() + shared.len() + tail.len(), head.len());
-        first.extend_from_slice(&head);
-        Self { first: first.into(), rest: Some(Box::new([shared, tail])) }
+    /// Of type `kind`, with a body in three pieces. Of a long one only the first is copied.
+    pub(super) fn of_pieces(kind: &str, head: &[u8], shared: Bytes, tail: Bytes) -> Self {
+        let length = head.len() + shared.len() + tail.len();
+        let mut first = start(kind, length, if length > COPIED { head.len() } else { length });
+        first.extend_from_slice(head);
+        if length > COPIED {
+            return Self { first: first.into(), rest: Some(Box::new([shared, tail])) };
+        }
+        first.extend_from_slice(&shared);
+        first.extend_from_slice(&tail);
+        Self { first: first.into(), rest: None }
     }
 
     /// What goes over the wire, in order.
@@ -39,9 +48,10 @@ mod tests {
     #[test]
     fn pieces_are_sent_as_the_whole_would_be() {
         for length in [1, 127, 70_000] {
-            let pieces = ["[\"".into(), Bytes::from("x".repeat(length)), "\"]".into()];
-            let whole = Payload::new("T", pieces.concat()).framed();
-            assert_eq!(Answer::of_pieces("T", pieces).pieces().collect::<Vec<_>>().concat(), whole);
+            let shared = "1".repeat(length);
+            let whole = Payload::new("T", format!("[{shared}]")).framed();
+            let pieces: Vec<_> = Answer::of_pieces("T", b"[", shared.into(), "]".into()).pieces().collect();
+            assert_eq!((pieces.concat(), pieces.len() > 1), (whole.to_vec(), length > COPIED));
         }
     }
 }

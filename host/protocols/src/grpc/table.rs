@@ -65,12 +65,13 @@ impl<S> Ask<'_, S> {
     /// `errorCode` 500 where `rest` has no such field.
     pub fn reply_around(&self, rest: impl Serialize, field: &str, value: Bytes) -> Outcome {
         let failed = |error| Refusal::Own(Failure::fixed(codes::FAIL, incident(&error)));
-        Ok(Answer::of_pieces(self.answer, around(&Reply::of(rest), field, value).map_err(failed)?))
+        let [head, value, tail] = around(&Reply::of(rest), field, value).map_err(failed)?;
+        Ok(self.encoded(&head, value, tail))
     }
 
-    /// A body that is encoded already.
-    pub fn encoded(&self, json: impl Into<Bytes>) -> Answer {
-        Payload::new(self.answer, json).into()
+    /// A body that is encoded already, around a part that is not copied where it is long.
+    pub fn encoded(&self, head: &[u8], shared: Bytes, tail: Bytes) -> Answer {
+        Answer::of_pieces(self.answer, head, shared, tail)
     }
 }
 

@@ -193,7 +193,7 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
     if !known.await? && wanted {
         return Err(disconnected(connection, "subscribe service").into());
     }
-    Ok(ask.encoded(service_info(services, connection, &key, &request.clusters, false).await?))
+    service_info(ask, &key, &request.clusters, false).await
 }
 
 /// `ServiceQueryRequest`.
@@ -204,26 +204,24 @@ pub(super) async fn query(ask: &Ask<'_, Services>, request: QueryRequest) -> Out
         validate::clusters(&request.cluster)?;
     }
     let healthy_only = request.healthy_only || request.health_only;
-    Ok(ask.encoded(service_info(ask.app, ask.connection, &key, &request.cluster, healthy_only).await?))
+    service_info(ask, &key, &request.cluster, healthy_only).await
 }
 
 /// A successful response with the list of a service, whose hosts are encoded already.
 async fn service_info(
-    services: &Services,
-    connection: &Connection,
+    ask: &Ask<'_, Services>,
     key: &ServiceKey,
     clusters: &str,
     healthy_only: bool,
-) -> Result<Vec<u8>, Refusal> {
+) -> Outcome {
+    let (services, connection) = (ask.app, ask.connection);
     services.lists.is_known(key)?;
     let (hosts, protected) =
         services.lists.hosts(key, clusters, healthy_only, &services.who(connection)).await;
-    let mut json = Vec::with_capacity(hosts.len() + 512);
+    let mut json = Vec::with_capacity(512);
     json.extend_from_slice(br#"{"resultCode":200,"errorCode":0,"message":"success","serviceInfo":"#);
     services.head(key, clusters, protected, &mut json);
-    json.extend_from_slice(&hosts);
-    json.extend_from_slice(br#","success":true}"#);
-    Ok(json)
+    Ok(ask.encoded(&json, hosts, r#","success":true}"#.into()))
 }
 
 /// `ServiceListRequest`.
