@@ -4,6 +4,7 @@
 pub mod access;
 mod around;
 pub mod grpc;
+mod held;
 pub mod http;
 pub mod pace;
 pub mod tls;

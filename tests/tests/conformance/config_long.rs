@@ -2,8 +2,8 @@
 
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::hold;
-use muster_tests::{Grpc, Node, Reply, Request, encode, eventually};
-use std::io::Write;
+use muster_tests::{Config, Grpc, Node, Reply, Request, encode, eventually};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -116,4 +116,29 @@ fn few_long_lists_are_sent_at_a_time_and_hold_up_no_short_one() {
     // All of them are 320 MiB.
     assert!(grown < 100 << 20, "{} MiB more", grown >> 20);
     assert_eq!(whole("long-*"), [true; 8], "whoever goes gives his turn back");
+}
+
+#[test]
+fn long_bodies_have_a_limit_together_which_keeps_no_short_one_out() {
+    let node = Node::with(Config::new().text("http", "max-body", "1MiB"));
+    let begin = |more: &str| {
+        let mut client = TcpStream::connect(node.http().addr).expect("a connection");
+        let head = format!("POST {V1} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {MIB}\r\n{more}\r\n");
+        client.write_all(head.as_bytes()).expect("it is sent");
+        client
+    };
+    let another_is_told = |status: &str| {
+        eventually(Duration::from_secs(20), || {
+            let mut line = [0; 12];
+            begin("Expect: 100-continue\r\n").read_exact(&mut line).expect("an answer");
+            hold(line.ends_with(status.as_bytes()), || String::from_utf8_lossy(&line).into())
+        });
+    };
+    let mut unfinished: Vec<_> = (0..8).map(|_| begin("")).collect();
+    another_is_told("100");
+    unfinished.iter_mut().for_each(|client| client.write_all(&vec![b'x'; MIB - 1]).expect("it is sent"));
+    another_is_told("503");
+    publish(&node, "short", &"x".repeat(60_000), "");
+    drop(unfinished);
+    another_is_told("100");
 }

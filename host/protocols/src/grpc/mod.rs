@@ -35,12 +35,12 @@ pub use refusal::Refusal;
 pub use table::{Answering, Ask, Outcome, Rows, Table};
 
 use crate::access::Guard;
+use crate::held::Held;
 use crate::tls::CurrentTls;
 use arcstr::ArcStr;
 use connections::Connections;
 use counters::Counts;
 use futures_util::future::{BoxFuture, ready};
-use metered::Held;
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;

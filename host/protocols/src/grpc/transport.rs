@@ -6,9 +6,10 @@
 use super::connection::Connection;
 use super::corked::Corked;
 use super::framing::{self, Up};
-use super::metered::{Metered, Share};
+use super::metered::Metered;
 use super::stream::Down;
 use super::{Server, requests};
+use crate::held::Share;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;

@@ -1,22 +1,21 @@
 //! From a request to its reply.
 
+use super::bodies::Bodies;
 use super::body::ContentType;
 use super::call::{Asked, client_address};
-use super::codes;
 use super::credentials::{Presented, is_local};
 use super::error::{ApiError, Dialect};
 use super::params::Params;
 use super::recorder::Recorder;
 use super::reply::{self, Reply};
 use super::router::{Answer, Family, Found, Hold, Route, Router, Running, Version};
-use super::settings::{Limits, Settings};
+use super::settings::Settings;
 use crate::access::{self, Denied, is_free};
 use crate::pace;
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, RETRY_AFTER};
+use http::header::RETRY_AFTER;
 use http::request::Parts;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
 use muster_core::access::Who;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -62,6 +61,8 @@ pub type Otherwise = fn(&Parts, &str, Option<Dialect>) -> Reply;
 pub struct Front {
     /// its settings
     pub settings: Settings,
+    /// the bodies of requests
+    pub bodies: Bodies,
     /// the routes
     pub router: Router,
     /// what stands before them
@@ -151,7 +152,7 @@ impl Front {
             let Waiting { route, peer, head, body, .. } = *waiting;
             let path = self.inside(&head).unwrap_or(head.uri.path());
             let heard = Heard { route: &route, peer, head: &head, path, began };
-            let handled = match read(&head, body, self.settings.limits).await {
+            let handled = match self.bodies.read(&head, body).await {
                 Ok(body) => self.run(heard, &body).await,
                 Err(error) => Err(error),
             };
@@ -300,34 +301,6 @@ fn parameters<'a>(
 fn named(params: Params<'_>) -> Result<Params<'_>, ApiError> {
     params.check_charset(params.get("encoding"))?;
     Ok(params)
-}
-
-/// The body, whole.
-async fn read<B>(head: &Parts, body: B, limits: Limits) -> Result<Bytes, ApiError>
-where
-    B: http_body::Body<Data = Bytes> + Unpin,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
-    if body.is_end_stream() {
-        return Ok(Bytes::new());
-    }
-    let too_large = || {
-        let text = format!("the body has more than {} bytes", limits.body);
-        ApiError::coded(StatusCode::PAYLOAD_TOO_LARGE, codes::PARAMETER_VALIDATE_ERROR, text)
-    };
-    let announced = head.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-    if announced.is_some_and(|length: usize| length > limits.body) {
-        return Err(too_large());
-    }
-    match timeout(limits.request, Limited::new(body, limits.body).collect()).await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(_)) => Err(ApiError::illegal("the body could not be read")),
-        Err(_) => {
-            let text = "the body did not arrive in time";
-            Err(ApiError::coded(StatusCode::REQUEST_TIMEOUT, codes::SERVER_ERROR, text))
-        }
-    }
 }
 
 fn refuse(head: &Parts, family: &Family, error: &ApiError) -> Reply {

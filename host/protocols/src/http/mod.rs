@@ -2,6 +2,7 @@
 //!
 //! Handlers are declared in a [`Table`], each with the state that it works on and the right that it needs.
 
+mod bodies;
 mod body;
 mod call;
 pub mod codes;
@@ -19,6 +20,7 @@ mod settings;
 mod staged;
 pub mod stream;
 
+pub use bodies::Bodies;
 pub use call::{Asked, Call, agent, client_address};
 pub use error::{ApiError, Dialect};
 pub use front::{Front, Gate, Otherwise};

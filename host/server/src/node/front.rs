@@ -8,7 +8,7 @@ use muster_access::Access;
 use muster_base::machine::Machine;
 use muster_config::Configs;
 use muster_config::http::Centre;
-use muster_protocols::http::Front;
+use muster_protocols::http::{Bodies, Front};
 use muster_registry::http::{Plugins, Services, Traffic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,8 +18,10 @@ pub(super) fn front(node: &Common<'_>, registry: &Registry, configs: &Configs, o
     let rooms = rooms(node, registry, configs, overview, &machine);
     let limits = parts::param_limits(node.settings);
     let traffic = Traffic { naming: registry.naming.clone(), status: node.status.clone(), limits };
+    let settings = parts::http_settings(node.settings);
     Front {
-        settings: parts::http_settings(node.settings),
+        bodies: Bodies::within(settings.limits),
+        settings,
         router: http::router(&rooms, &node.paces),
         gates: vec![Arc::new(traffic)],
         guard: Arc::new(node.access.clone()),
