@@ -1,7 +1,5 @@
-//! The process: command line, assembly of a node, and what it says of itself. What it does is in the other crates of `host`.
+//! Assembles a node from the other crates of `host`, and serves its status, metrics and administration routes.
 
-pub mod cli;
 mod http;
 pub mod node;
 mod overview;
-mod rights;

@@ -13,18 +13,24 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 const ALIASES: [(&str, &str); 4] =
     [("err", "error"), ("fatal", "error"), ("critical", "error"), ("warning", "warn")];
 
-/// Modules that were part of the crate `muster` in the first release, and where what they said is said now.
-const FORMER: [(&str, &[&str]); 20] = [
+/// Log targets below `muster::` in earlier releases, and the current targets that each stands for.
+const FORMER: [(&str, &[&str]); 23] = [
+    ("cli", &["muster_cli"]),
     ("cluster", &["muster_cluster"]),
     ("configs", &["muster_config"]),
     ("filters", &["muster_registry::filters"]),
     ("grants", &["muster_registry::grants"]),
     ("grpc", &["muster_protocols::grpc", "muster_registry::grpc", "muster_config::grpc"]),
-    ("http", &["muster::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"]),
+    (
+        "http",
+        &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"],
+    ),
     ("lists", &["muster_registry::lists"]),
     ("lookup", &["muster_registry::lookup"]),
     ("naming", &["muster_registry::naming"]),
+    ("node", &["muster_server::node"]),
     ("opinions", &["muster_registry::opinions"]),
+    ("overview", &["muster_server::overview"]),
     ("plugins", &["muster_registry::plugins"]),
     ("probe", &["muster_registry::probe"]),
     ("remembered", &["muster_registry::remembered"]),
@@ -122,10 +128,10 @@ mod tests {
         assert_eq!(read("muster::naming::effects=debug").unwrap(), "muster_registry::naming::effects=debug");
         let http = read("muster::http=debug").unwrap();
         assert!(
-            http.contains("muster_protocols::http=debug") && http.contains("muster::http=debug"),
+            http.contains("muster_protocols::http=debug") && http.contains("muster_server::http=debug"),
             "{http}"
         );
-        assert_eq!(read("muster::node=debug,muster=info").unwrap(), "muster::node=debug,muster=info");
+        assert_eq!(read("muster::node=debug,muster=info").unwrap(), "muster_server::node=debug,muster=info");
     }
 
     #[test]

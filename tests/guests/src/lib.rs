@@ -60,7 +60,8 @@ fn built() -> &'static Path {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let target = package.join("../../target/guests");
         let status = Command::new(env!("CARGO"))
-            .args(["build", "--quiet", "--examples", "--release", "--target", "wasm32-wasip2", "--manifest-path"])
+            .args(["build", "--quiet", "--examples", "--features", "components", "--release"])
+            .args(["--target", "wasm32-wasip2", "--manifest-path"])
             .arg(package.join("Cargo.toml"))
             .arg("--target-dir")
             .arg(&target)

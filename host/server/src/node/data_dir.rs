@@ -5,9 +5,9 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 /// The log and the rows.
-pub(crate) const DATA: &str = "muster.redb";
+pub const DATA: &str = "muster.redb";
 /// The file that is locked.
-pub(crate) const LOCK: &str = "muster.lock";
+pub const LOCK: &str = "muster.lock";
 
 /// Why the data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -37,14 +37,14 @@ pub enum DataDirError {
 
 /// The data directory, ours until this is dropped.
 #[derive(Debug)]
-pub(crate) struct DataDir {
+pub struct DataDir {
     path: PathBuf,
     lock: File,
 }
 
 impl DataDir {
     /// Makes the directory where it is missing, and takes it. Blocks for as long as the disk does.
-    pub(crate) fn open(path: &Path) -> Result<Self, DataDirError> {
+    pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         create(path).map_err(unusable)?;
         let mut options = File::options();
@@ -70,14 +70,14 @@ impl DataDir {
 /// The data directory of a node that does not run, for somebody who only reads: it may be on a mount, or belong to a user,
 /// that does not let it be written to. No node starts on it until this is dropped.
 #[derive(Debug)]
-pub(crate) struct ReadDir {
+pub struct ReadDir {
     /// none where no node has ever locked it; the data file has a lock of its own
     _lock: Option<File>,
 }
 
 impl ReadDir {
     /// Holds it. Nothing is created.
-    pub(crate) fn open(path: &Path) -> Result<Self, DataDirError> {
+    pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         let file = path.join(LOCK);
         let writable = File::options().read(true).write(true).open(&file);

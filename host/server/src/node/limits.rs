@@ -9,7 +9,7 @@ use muster_settings::{Settings, nearest};
 ///
 /// # Errors
 /// A limit is for something that nobody can ask.
-pub(crate) fn paces(settings: &Settings) -> Result<Paces, StartError> {
+pub fn paces(settings: &Settings) -> Result<Paces, StartError> {
     let limits = &settings.limits;
     let known = known();
     for api in limits.apis.keys() {

@@ -16,10 +16,10 @@ mod ready;
 mod registry;
 
 pub use data_dir::DataDirError;
-pub(crate) use data_dir::{DATA, DataDir, LOCK, ReadDir};
+pub use data_dir::{DATA, DataDir, LOCK, ReadDir};
 pub use error::{RunError, StartError};
-pub(crate) use limits::paces;
-pub(crate) use parts::{first_password, grpc_tls, http_tls, member_key};
+pub use limits::paces;
+pub use parts::{first_password, grpc_tls, http_tls, member_key};
 
 use assemble::Opened;
 use muster_base::tasks::{Tasks, Unfinished};

@@ -39,7 +39,7 @@ pub(super) fn is_clustered(settings: &Settings) -> bool {
 }
 
 /// The key to the other members; none for a node that is alone.
-pub(crate) fn member_key(settings: &Settings, secrets: &Secrets) -> Result<Option<Psk>, StartError> {
+pub fn member_key(settings: &Settings, secrets: &Secrets) -> Result<Option<Psk>, StartError> {
     let secret = settings.cluster.secret.as_ref().filter(|_| is_clustered(settings));
     secret.map(|secret| Ok(Psk::new(&secrets.follow(secret)?)?)).transpose()
 }
@@ -65,12 +65,12 @@ pub(super) struct Common<'a> {
 }
 
 /// TLS of the gRPC port; none when it is off.
-pub(crate) fn grpc_tls(settings: &Settings) -> Result<Option<Tls>, StartError> {
+pub fn grpc_tls(settings: &Settings) -> Result<Option<Tls>, StartError> {
     port_tls("grpc.tls", &settings.grpc.tls, &["h2"])
 }
 
 /// TLS of the HTTP port; none when it is off.
-pub(crate) fn http_tls(settings: &Settings) -> Result<Option<Tls>, StartError> {
+pub fn http_tls(settings: &Settings) -> Result<Option<Tls>, StartError> {
     port_tls("http.tls", &settings.http.tls, &["h2", "http/1.1"])
 }
 
@@ -114,7 +114,7 @@ pub(super) fn access(
 }
 
 /// The password of an administrator who is there from the start; none where there is none in the settings.
-pub(crate) fn first_password(settings: &Settings, secrets: &Secrets) -> Result<Option<Secret>, StartError> {
+pub fn first_password(settings: &Settings, secrets: &Secrets) -> Result<Option<Secret>, StartError> {
     let Some(password) = &settings.access.first_password else { return Ok(None) };
     let password = secrets.follow(password)?;
     muster_access::check_password(muster_access::FIRST, password.reveal())?;

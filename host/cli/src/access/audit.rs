@@ -1,0 +1,123 @@
+//! `muster audit`: the record of changes.
+
+use super::{done, form};
+use crate::config::output::{Output, date};
+use crate::node_api::Server;
+use crate::{Failure, exit, print_line};
+use http::Method;
+use serde_json::Value;
+
+/// Entries that are asked for at a time.
+const PAGE: usize = 500;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Audit {
+    /// How many entries, the newest first
+    #[arg(long, short = 'n', default_value_t = 50)]
+    last: usize,
+    /// Only what this user did; of a key key:NAME
+    #[arg(long, value_name = "NAME")]
+    by: Option<String>,
+    /// Only what holds this text, such as the name of a service
+    #[arg(long, value_name = "TEXT")]
+    about: Option<String>,
+    /// How the health of instances turned, and why, instead of what people and plugins changed
+    #[arg(long)]
+    health: bool,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    server: Server,
+}
+
+impl Audit {
+    fn wants(&self, entry: &Value) -> bool {
+        let is_by = self.by.as_deref().is_none_or(|name| entry["by"] == name);
+        is_by && self.about.as_deref().is_none_or(|text| entry.to_string().contains(text))
+    }
+}
+
+pub(crate) fn run(audit: &Audit) -> Result<u8, Failure> {
+    done(async {
+        let (mut found, mut before) = (Vec::new(), None::<u64>);
+        while found.len() < audit.last {
+            let (size, at) = (PAGE.to_string(), before.map(|number| number.to_string()));
+            let of = if audit.health { "health" } else { "changes" };
+            let mut fields = vec![("size", size.as_str()), ("of", of)];
+            fields.extend(at.as_deref().map(|at| ("before", at)));
+            let page = form(&audit.server, Method::GET, "/v3/admin/muster/audit", &fields).await?;
+            let page = page.as_array().cloned().unwrap_or_default();
+            before = page.last().and_then(|entry| entry["number"].as_u64());
+            let is_last = page.len() < PAGE;
+            found.extend(page.into_iter().filter(|entry| audit.wants(entry)));
+            if is_last {
+                break;
+            }
+        }
+        found.truncate(audit.last);
+        if !audit.output.print(&Value::Array(found.clone()))? {
+            found.iter().for_each(|entry| print_line(&shown(entry)));
+        }
+        Ok(exit::OK)
+    })
+}
+
+fn shown(entry: &Value) -> String {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let by = entry["by"].as_str().unwrap_or("somebody");
+    let from = match text(&entry["from"]) {
+        from if from.is_empty() => from,
+        from => format!(", from {from}"),
+    };
+    let mut lines = vec![format!("{}  {by}{from}", date(&entry["at"]))];
+    if entry["note"].as_str().is_some_and(|note| !note.is_empty()) {
+        lines.push(format!("    {}", text(&entry["note"])));
+    }
+    for altered in entry["altered"].as_array().into_iter().flatten() {
+        let done = match (altered["was"] == true, altered["is"] == true) {
+            (false, _) => "created",
+            (true, false) => "removed",
+            (true, true) => "changed",
+        };
+        lines.push(format!("    {} {done}", text(&altered["what"])));
+        if done == "removed" {
+            continue;
+        }
+        for field in altered["fields"].as_array().into_iter().flatten() {
+            let [before, after] = ["before", "after"].map(|side| told(&field["name"], &field[side]));
+            let before = if before.is_empty() { String::new() } else { format!("{before} -> ") };
+            lines.push(format!("        {}: {before}{after}", text(&field["name"])));
+        }
+    }
+    if let Some(more) = entry["more"].as_u64().filter(|more| *more > 0) {
+        lines.push(format!("    and {more} more"));
+    }
+    lines.join("\n")
+}
+
+/// The value of a field; times are dates.
+fn told(name: &Value, value: &Value) -> String {
+    let text = value.as_str().unwrap_or_default();
+    let is_time = name == "created" || name == "until";
+    match text.parse::<u64>() {
+        Ok(millis) if is_time => date(&millis.into()),
+        _ => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn an_entry_says_who_did_what() {
+        let fields = json!([{"name": "roles", "before": "a", "after": "a, b"}, {"name": "until", "before": "", "after": "0"}]);
+        let altered = json!([{"what": "user dana", "was": true, "is": true, "fields": fields}]);
+        let entry =
+            json!({"at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": altered, "more": 2});
+        let expected = "Thu, 01 Jan 1970 00:00:00 GMT  nacos, from 127.0.0.1\n    user dana changed\n        roles: a -> a, b\n        \
+                        until: Thu, 01 Jan 1970 00:00:00 GMT\n    and 2 more";
+        assert_eq!(shown(&entry), expected);
+    }
+}

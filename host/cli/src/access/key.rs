@@ -1,0 +1,85 @@
+//! `muster access key`.
+
+use super::form;
+use crate::config::output::{Output, date, rows};
+use crate::node_api::Server;
+use crate::{eprint_line, print_line};
+use http::Method;
+use serde_json::Value;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// List keys, what they may do, and when they end
+    List {
+        #[command(flatten)]
+        server: Server,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Make a key, and print it: it is shown this once
+    ///
+    /// A program sends it as a token: `Authorization: Bearer KEY`. Example: muster access key add exporter --allow 'node/*=r'
+    Add {
+        /// What it is for
+        name: String,
+        /// What it may do, such as 'dev:*:config/*=r'; once for each
+        #[arg(long, value_name = "RESOURCE=ACTION", required = true)]
+        allow: Vec<String>,
+        /// When it ends
+        #[arg(long, default_value_t = 365)]
+        days: u32,
+        #[command(flatten)]
+        server: Server,
+    },
+    /// Remove a key: it ends at once
+    Remove {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        server: Server,
+    },
+}
+
+impl Command {
+    pub(super) async fn run(self) -> Result<(), String> {
+        match self {
+            Self::List { server, output } => list(&server, output).await,
+            Self::Add { name, allow, days, server } => {
+                let fields =
+                    [("name", name.as_str()), ("permissions", &allow.join(",")), ("days", &days.to_string())];
+                let made = form(&server, Method::POST, "/v3/admin/muster/access/key", &fields).await?;
+                print_line(made["key"].as_str().unwrap_or_default());
+                eprint_line(&format!(
+                    "keep it well: nobody can show it again. It ends on {}",
+                    date(&made["until"])
+                ));
+                Ok(())
+            }
+            Self::Remove { name, server } => {
+                form(&server, Method::DELETE, "/v3/admin/muster/access/key", &[("name", &name)]).await?;
+                print_line(&format!("{name}: removed"));
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn list(server: &Server, output: Output) -> Result<(), String> {
+    let found = form(server, Method::GET, "/v3/admin/muster/access/keys", &[]).await?;
+    if !output.print(&found)? {
+        let allowed = |key: &Value| {
+            let text = |one: &Value, name: &str| one[name].as_str().unwrap_or_default().to_owned();
+            let permissions = key["permissions"].as_array().into_iter().flatten();
+            permissions
+                .map(|one| format!("{}={}", text(one, "resource"), text(one, "action")))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        let shown = |key: &Value| {
+            let until = if key["until"].is_null() { "never".into() } else { date(&key["until"]) };
+            vec![key["name"].as_str().unwrap_or_default().to_owned(), allowed(key), until]
+        };
+        rows(["KEY", "MAY", "ENDS"], found.as_array().into_iter().flatten().map(shown));
+    }
+    Ok(())
+}

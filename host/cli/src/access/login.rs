@@ -1,0 +1,99 @@
+//! Logging in, and the first administrator.
+
+use super::{done, form};
+use crate::identity::{self, FILE, password};
+use crate::node_api::Server;
+use crate::{Failure, exit, print_line};
+use http::Method;
+use std::path::{Path, PathBuf};
+
+const LOGIN: &str = "/v3/auth/user/login";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Login {
+    /// Your name
+    #[arg(value_name = "USER", default_value = muster_access::FIRST)]
+    user: String,
+    #[command(flatten)]
+    server: Server,
+}
+
+pub(crate) fn log_in(login: &Login) -> Result<u8, Failure> {
+    done(async {
+        let Login { user, server } = login;
+        let secret = password(&format!("password of {user}: "))?;
+        let token = token(server, user, secret.reveal()).await?;
+        let path = identity::keep(&server.url, user, &token)?;
+        server.print(&format!("logged in as {user}; the login is kept in {}", path.display()));
+        Ok(exit::OK)
+    })
+}
+
+async fn token(server: &Server, user: &str, password: &str) -> Result<String, String> {
+    let answer = server.log_in(LOGIN, &[("username", user), ("password", password)]).await?;
+    // where nobody has to log in, a node lets SDKs in with any password
+    if answer["anonymous"] == true {
+        return Err(format!("{}: wrong user or password", server.url));
+    }
+    answer["accessToken"].as_str().map(str::to_owned).ok_or_else(|| "the node answers no token".to_owned())
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Logout {
+    #[command(flatten)]
+    server: Server,
+}
+
+pub(crate) fn log_out(logout: &Logout) -> Result<u8, Failure> {
+    let forgotten = identity::forget(&logout.server.url).map_err(|why| Failure::new(exit::FAILED, why))?;
+    match forgotten {
+        Some(user) => {
+            print_line(&format!("the login of {user} is forgotten here; it ends when its time is over"))
+        }
+        None => print_line("there was no login for this node"),
+    }
+    Ok(exit::OK)
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct First {
+    /// The name of the administrator
+    #[arg(value_name = "USER", default_value = muster_access::FIRST)]
+    user: String,
+    /// A file with the text of the node's first-administrator.token
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    #[command(flatten)]
+    server: Server,
+}
+
+impl First {
+    pub(super) async fn run(self) -> Result<(), String> {
+        let Self { user, token_file, server } = self;
+        let path = match token_file {
+            Some(path) => path,
+            None => of_node(&server).await?,
+        };
+        let token = std::fs::read_to_string(&path)
+            .map_err(|error| format!("{}: {error}; run this as the user of the node", path.display()))?;
+        let secret = password(&format!("a password for {user}: "))?;
+        let fields =
+            [("username", user.as_str()), ("password", secret.reveal()), ("bootstrapToken", token.trim())];
+        form(&server, Method::POST, "/v3/auth/user/admin", &fields).await?;
+        server.print(&format!(
+            "{user} administers this cluster now; from here on that needs a login: `muster login {user}`"
+        ));
+        Ok(())
+    }
+}
+
+/// The file that the node names. Only one of that name is read.
+async fn of_node(server: &Server) -> Result<PathBuf, String> {
+    let files = form(server, Method::GET, FILE, &[]).await?;
+    let path = files["first"].as_str().map(Path::new);
+    let path = path.ok_or("this cluster has an administrator already: `muster login`")?;
+    match path.file_name() {
+        Some(name) if name == muster_access::files::FIRST => Ok(path.to_owned()),
+        _ => Err("the node names no file of its own".into()),
+    }
+}

@@ -1,0 +1,59 @@
+//! Two versions of a text.
+
+use super::output::raw;
+use super::{Of, list, read, text};
+use crate::exit;
+use similar::TextDiff;
+use std::path::PathBuf;
+
+/// Which ones are compared.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Diff {
+    #[command(flatten)]
+    of: Of,
+    /// A record of the history; the newest one, when left out
+    #[arg(value_name = "NUMBER", conflicts_with = "file")]
+    one: Option<u64>,
+    /// Another record; the text that is there now, when left out
+    #[arg(value_name = "NUMBER", conflicts_with = "file")]
+    other: Option<u64>,
+    /// Compare the text that is there now with this file; - is standard input
+    #[arg(long, value_name = "FILE|-")]
+    file: Option<PathBuf>,
+}
+
+/// The text before a record's change; blank before it was created.
+async fn before(of: &Of, number: u64, records: &[serde_json::Value]) -> Result<String, String> {
+    let id = number.to_string();
+    let record = records.iter().find(|record| record["id"] == id.as_str());
+    if record.ok_or_else(|| format!("the history has no record {number} of the text for everybody"))?["opType"]
+        == "I"
+    {
+        return Ok(String::new());
+    }
+    text::recorded(of, number).await
+}
+
+pub(super) async fn run(Diff { of, one, other, file }: Diff) -> Result<u8, String> {
+    let (old, new, names) = if let Some(file) = &file {
+        (of.text().await?, read(Some(file))?, [of.name.clone(), file.display().to_string()])
+    } else {
+        let mut records = list::records(&of).await?;
+        // versions for some clients have a past of their own
+        records.retain(|record| record["publishType"] == "formal");
+        let newest = || records.first()?["id"].as_str()?.parse().ok();
+        let one = one.or_else(newest).ok_or_else(|| format!("{} has no history", of.name))?;
+        let old = before(&of, one, &records).await?;
+        match other {
+            Some(other) => {
+                (old, before(&of, other, &records).await?, [one, other].map(|n| format!("before {n}")))
+            }
+            None => (old, of.text().await?, [format!("before {one}"), "now".into()]),
+        }
+    };
+    if old == new {
+        return Ok(exit::OK);
+    }
+    raw(&TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string())?;
+    Ok(exit::FAILED)
+}

@@ -1,0 +1,81 @@
+//! What is printed: a table for people, JSON or YAML for programs.
+
+use crate::explain::table;
+use crate::print_line;
+use saphyr::{LoadableYamlNode, Yaml, YamlEmitter};
+use serde_json::Value;
+use std::io::{self, Write};
+
+/// In which form something is printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    Json,
+    Yaml,
+    Table,
+}
+
+/// The choice of the user.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct Output {
+    /// How to print it
+    #[arg(long, short, value_enum, value_name = "FORM")]
+    output: Option<Format>,
+    /// The same as --output json
+    #[arg(long, hide = true)]
+    json: bool,
+}
+
+impl Output {
+    /// Prints `value` for a program; false when that was not asked for.
+    pub(crate) fn print(self, value: &Value) -> Result<bool, String> {
+        match self.output {
+            _ if self.json => print_line(&format!("{value:#}")),
+            Some(Format::Json) => print_line(&format!("{value:#}")),
+            Some(Format::Yaml) => print_line(&yaml(value)?),
+            Some(Format::Table) | None => return Ok(false),
+        }
+        Ok(true)
+    }
+}
+
+/// JSON is YAML, and is written as people write that.
+fn yaml(value: &Value) -> Result<String, String> {
+    let documents = Yaml::load_from_str(&value.to_string()).map_err(|error| error.to_string())?;
+    let mut text = String::new();
+    let mut emitter = YamlEmitter::new(&mut text);
+    documents.iter().try_for_each(|document| emitter.dump(document)).map_err(|error| error.to_string())?;
+    Ok(text.trim_start_matches("---").trim_start().to_owned())
+}
+
+pub(crate) fn rows<const N: usize>(head: [&str; N], rows: impl Iterator<Item = Vec<String>>) {
+    let head = head.map(str::to_owned).to_vec();
+    print_line(&table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+}
+
+/// A text byte for byte.
+pub(crate) fn raw(text: &str) -> Result<(), String> {
+    let mut out = io::stdout().lock();
+    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    written.map_err(|error| format!("cannot write: {error}"))
+}
+
+/// Milliseconds since 1970, in UTC.
+pub(crate) fn date(millis: &Value) -> String {
+    let at = std::time::UNIX_EPOCH + std::time::Duration::from_millis(millis.as_u64().unwrap_or_default());
+    httpdate::fmt_http_date(at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn yaml_says_the_same_as_json() {
+        let value = json!([{"name": "a: b", "yes": "true", "n": 1, "none": null, "text": "x\n\u{5f20}\u{1}", "list": []}]);
+        let written = yaml(&value).unwrap();
+        assert!(written.contains("\n  name: \"a: b\"\n"), "{written}");
+        let read = Yaml::load_from_str(&written).unwrap();
+        assert_eq!(read, Yaml::load_from_str(&value.to_string()).unwrap());
+    }
+}

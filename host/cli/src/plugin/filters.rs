@@ -1,0 +1,143 @@
+//! `muster plugin bind|unbind|filters`: which push filters narrow which lists, on all members.
+
+use super::super::node_api::Server;
+use super::super::probe::deadline;
+use super::super::{Failure, exit, print_line, runtime};
+use super::versions::{PATH, encode};
+use super::{failed, pretty};
+use http::Method;
+use hyper::body::Bytes;
+use serde_json::Value;
+use std::time::Duration;
+
+/// Which lists. What is left out is every one.
+#[derive(Debug, clap::Args)]
+struct Lists {
+    /// Name of the push filter
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Only the lists of services in this namespace
+    #[arg(long)]
+    namespace: Option<String>,
+    /// Only those of this group
+    #[arg(long)]
+    group: Option<String>,
+    /// Only that of this service
+    #[arg(long)]
+    service: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Bind {
+    #[command(flatten)]
+    lists: Lists,
+    /// What the filter is told; `muster plugin inspect NAME` lists the keys
+    #[arg(long, value_name = "JSON", default_value = "{}")]
+    settings: String,
+    /// Who is on a list when the filter gives no answer: left out, what its manifest says
+    #[arg(long, value_parser = ["all", "none", "last"])]
+    on_fault: Option<String>,
+    /// Time for one answer, for which a list waits
+    #[arg(long, value_parser = deadline)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    server: Server,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Unbind {
+    #[command(flatten)]
+    lists: Lists,
+    #[command(flatten)]
+    server: Server,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Show {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    server: Server,
+}
+
+impl Lists {
+    fn query(&self) -> String {
+        let pair =
+            |(key, value): (&str, &Option<String>)| Some(format!("&{key}={}", encode(value.as_deref()?)));
+        let scope = [("namespace", &self.namespace), ("group", &self.group), ("service", &self.service)];
+        format!("name={}{}", encode(&self.name), scope.into_iter().filter_map(pair).collect::<String>())
+    }
+}
+
+pub(super) fn bind(bind: &Bind) -> Result<u8, Failure> {
+    let mut query = format!("{}&settings={}", bind.lists.query(), encode(&bind.settings));
+    if let Some(policy) = &bind.on_fault {
+        query.push_str(&format!("&onFault={policy}"));
+    }
+    if let Some(timeout) = bind.timeout {
+        query.push_str(&format!("&timeout={}ms", timeout.as_millis()));
+    }
+    ask(&bind.server, Method::POST, &format!("bind?{query}"), false, SHOWN)
+}
+
+pub(super) fn unbind(unbind: &Unbind) -> Result<u8, Failure> {
+    ask(&unbind.server, Method::POST, &format!("unbind?{}", unbind.lists.query()), false, SHOWN)
+}
+
+pub(super) fn show(show: &Show) -> Result<u8, Failure> {
+    ask(&show.server, Method::GET, "filters", show.json, SHOWN)
+}
+
+/// How what is in force is shown: each of it, and that there is nothing.
+pub(super) type Shown = (fn(&Value) -> String, &'static str);
+const SHOWN: Shown = (as_text, "no filter narrows a list");
+
+/// Every call answers what is in force then.
+pub(super) fn ask(
+    server: &Server,
+    method: Method,
+    path: &str,
+    json: bool,
+    (as_text, nothing): Shown,
+) -> Result<u8, Failure> {
+    let path = format!("{PATH}/{path}");
+    let data = runtime()?.block_on(server.ask(method, &path, Bytes::new())).map_err(failed)?;
+    let lines: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
+    match (json, lines.is_empty()) {
+        (true, _) => print_line(&pretty(&data)),
+        (false, true) => server.print(nothing),
+        (false, false) => server.print(&lines.join("\n")),
+    }
+    Ok(exit::OK)
+}
+
+fn as_text(one: &Value) -> String {
+    let text = |key: &str| one[key].as_str();
+    let scope: Vec<String> = ["namespace", "group", "service"]
+        .into_iter()
+        .filter_map(|key| Some(format!("{key} {}", text(key)?)))
+        .collect();
+    let scope = if scope.is_empty() { "every service".to_owned() } else { scope.join(", ") };
+    let by = if text("by") == Some("cluster") { "on all members" } else { "by the file of this node" };
+    let (plugin, policy) = (text("plugin").unwrap_or("-"), text("onFault").unwrap_or("-"));
+    let (settings, timeout) = (&one["settings"], &one["timeoutMillis"]);
+    format!("{plugin:<20} {scope}; {settings}; on a fault {policy}; {timeout} ms; {by}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_line_says_whose_lists_how_and_by_whom() {
+        let one = json!({
+            "plugin": "canary", "namespace": null, "group": "G", "service": "orders", "settings": {"percent": "5"},
+            "onFault": "last", "timeoutMillis": 200, "by": "cluster",
+        });
+        let wanted = "canary               group G, service orders; {\"percent\":\"5\"}; on a fault last; 200 ms; on all members";
+        assert_eq!(as_text(&one), wanted);
+        assert!(as_text(&json!({"plugin": "subset"})).contains("every service"));
+    }
+}

@@ -1,0 +1,3 @@
+//! Exists only so that cargo resolves the `[build-dependencies]` of this crate.
+
+fn main() {}
