@@ -152,12 +152,10 @@ fn compile(root: &Path, built: &Path, plugins: &[Plugin]) -> Result<(), Failure>
     for name in NOT_INHERITED {
         cargo.env_remove(name);
     }
-    // panics name their files: not by the folders of whoever builds this
+    // Keeps the builder's home directory out of panic messages. Paths inside the workspace are relative already.
     let home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| Some(env::home_dir()?.join(".cargo"))).unwrap_or_default();
-    let renamed = [(home.as_path(), "cargo"), (root, "muster")];
-    let renamed = renamed.map(|(path, name)| format!("--remap-path-prefix={}={name}", path.display()));
-    cargo.env("CARGO_ENCODED_RUSTFLAGS", renamed.join("\u{1f}"));
+    cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("--remap-path-prefix={}=cargo", home.display()));
     let result = cargo.output()?;
     if result.status.success() {
         return Ok(());

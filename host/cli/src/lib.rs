@@ -12,7 +12,6 @@ mod plugin;
 mod probe;
 mod raft;
 mod restore;
-mod rights;
 mod serve;
 mod signals;
 mod status;

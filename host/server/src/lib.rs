@@ -3,3 +3,4 @@
 mod http;
 pub mod node;
 mod overview;
+pub mod rights;

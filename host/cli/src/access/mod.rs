@@ -11,9 +11,9 @@ pub(super) use login::{Login, Logout, log_in, log_out};
 
 use super::node_api::Server;
 use super::{Failure, exit, print_line, runtime};
-use crate::rights::{Api, apis};
 use form_urlencoded::Serializer;
 use http::Method;
+use muster_server::rights::{Api, apis};
 use serde_json::Value;
 
 #[derive(Debug, clap::Subcommand)]

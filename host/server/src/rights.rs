@@ -1,20 +1,20 @@
 //! Every API of a node with the right that it needs, as the manual lists them; a test holds that against what a node answers.
 
-const TABLE: &str = include_str!("../../server/RIGHTS.md");
+const TABLE: &str = include_str!("../RIGHTS.md");
 
 /// One of them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Api {
+pub struct Api {
     /// a method of HTTP, `ANY`, or `gRPC`
-    pub(crate) asked: &'static str,
+    pub asked: &'static str,
     /// a path without the context path, or the type of a request
-    pub(crate) what: &'static str,
+    pub what: &'static str,
     /// such as `write configs`
-    pub(crate) right: &'static str,
+    pub right: &'static str,
 }
 
 /// All of them, by path.
-pub(crate) fn apis() -> impl Iterator<Item = Api> {
+pub fn apis() -> impl Iterator<Item = Api> {
     let cell = |text: &'static str| text.trim().trim_matches('`');
     TABLE.lines().filter_map(move |line| {
         let mut cells = line.strip_prefix("| `")?.split('|');
