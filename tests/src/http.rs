@@ -9,7 +9,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// How long a request may take, connect to last byte.
-pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
+pub const REQUEST_DEADLINE: Duration = Duration::from_secs(20);
 /// Longest wait for one that the node holds: 30 s, and what a busy machine adds.
 const HELD_DEADLINE: Duration = Duration::from_secs(45);
 

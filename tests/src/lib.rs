@@ -36,4 +36,4 @@ pub use http::{Http, Reply, Request, encode};
 pub use node::Node;
 pub use proxy::Proxy;
 pub use unique::{addr, name};
-pub use wait::{Clock, eventually, never};
+pub use wait::{Clock, assert_timer, eventually, never};

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::http::Http;
 use crate::ports::free_port;
-use crate::process::{Process, TARGETS, build_folder, kept_folder, run};
+use crate::process::{Process, build_folder, kept_folder, run};
 use crate::wait::{eventually, pause};
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -35,9 +35,14 @@ impl Deref for Node {
     }
 }
 
-/// The binary that cargo built into the same folder as this test.
+/// Returns the binary under test: `MUSTER_BIN`, or the one that `cargo build` put beside this test.
+///
+/// # Panics
+/// When it has not been built.
 pub fn binary() -> PathBuf {
-    build_folder().join("muster")
+    let path = std::env::var_os("MUSTER_BIN").map_or_else(|| build_folder().join("muster"), PathBuf::from);
+    assert!(path.exists(), "{} does not exist; run `cargo build` first", path.display());
+    path
 }
 
 impl Node {
@@ -293,9 +298,6 @@ pub fn command(config: &Config, folder: &Path) -> Command {
         .expect("settings written");
     let mut command = Command::new(config.program().map_or_else(binary, Path::to_owned));
     command.arg("serve").arg("--config").arg(&file).envs(config.environment());
-    if config.program().is_some() {
-        command.env_remove(TARGETS);
-    }
     command
 }
 

@@ -13,25 +13,15 @@ use std::time::Duration;
 pub const TARGETS: &str = "MUSTER_HEALTH__TARGETS";
 
 /// A node that this command is or starts dials nobody but this machine. One that has [`TARGETS`] already may exclude
-/// parts of the loopback. A former release that does not know the setting has it taken out, and runs only where there is no
-/// way to another machine.
+/// parts of the loopback.
 ///
 /// # Panics
-/// When it names anybody else, or could reach them.
+/// When it names any other address.
 #[track_caller]
 pub fn keep_to_loopback(command: &mut Command) {
-    let own = command.get_envs().find(|(name, _)| *name == TARGETS).map(|(_, value)| value);
+    let own = command.get_envs().find(|(name, _)| *name == TARGETS).and_then(|(_, value)| value);
     let Some(own) = own else {
         command.env(TARGETS, "loopback");
-        return;
-    };
-    let Some(own) = own else {
-        let interfaces = std::fs::read_to_string("/proc/self/net/dev").expect("Linux");
-        let is_alone = interfaces.lines().skip(2).all(|line| line.trim_start().starts_with("lo:"));
-        assert!(
-            is_alone,
-            "a node without {TARGETS} runs only where the loopback is the only network: `unshare --net`"
-        );
         return;
     };
     let own = own.to_str().unwrap_or("any");
@@ -248,7 +238,7 @@ pub fn run(command: &mut Command, deadline: Duration) -> String {
     said
 }
 
-/// The folder of the build that this test belongs to, such as `target/release`.
+/// The folder of the build that this test belongs to, such as `target/debug`.
 ///
 /// # Panics
 /// When the tests are not where cargo puts them.

@@ -1,10 +1,16 @@
 //! Waiting with a deadline. Nothing in the tests sleeps for luck: they poll until a closure is
 //! satisfied, or watch a closure for a stated time.
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-/// How often [`eventually`] and [`never`] look.
-const PAUSE: Duration = Duration::from_millis(25);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Backs off to a tenth of the time waited so far, so that long waits do not load the node under test.
+fn poll_interval(clock: &Clock) -> Duration {
+    (clock.elapsed() / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
+}
 
 /// A stop watch.
 #[derive(Clone, Copy, Debug)]
@@ -43,13 +49,13 @@ pub fn pause(time: Duration) {
 pub fn eventually<T>(deadline: Duration, mut look: impl FnMut() -> Result<T, String>) -> T {
     let clock = Clock::start();
     loop {
+        // Only a poll that started after the deadline may fail the test: this thread can stall, too.
+        let is_last = clock.elapsed() >= deadline;
         match look() {
             Ok(value) => return value,
-            Err(complaint) => {
-                assert!(clock.elapsed() < deadline, "not within {deadline:?}: {complaint}");
-            }
+            Err(complaint) => assert!(!is_last, "not within {deadline:?}: {complaint}"),
         }
-        pause(PAUSE);
+        pause(poll_interval(&clock));
     }
 }
 
@@ -62,11 +68,27 @@ pub fn never(time: Duration, mut look: impl FnMut() -> Result<(), String>) {
     let clock = Clock::start();
     while clock.elapsed() < time {
         if let Err(complaint) = look() {
-            let at = clock.elapsed();
-            assert!(complaint.is_empty(), "after {at:?}: {complaint}");
+            unreachable!("after {:?}: {complaint}", clock.elapsed());
         }
-        pause(PAUSE);
+        pause(poll_interval(&clock));
     }
+}
+
+/// How much later than its nominal time a timer may be observed on a busy machine. `host/core` tests the exact times with a
+/// virtual clock.
+pub const SCHEDULING_SLACK: Duration = Duration::from_secs(8);
+
+/// Asserts that a timer fired within `nominal` seconds, or up to [`SCHEDULING_SLACK`] later. Start the clock before the event
+/// that sets the timer, so that a slow machine can only make `elapsed` longer.
+///
+/// # Panics
+/// When it fired early, or too late.
+#[track_caller]
+pub fn assert_timer(elapsed: Duration, nominal: RangeInclusive<f64>) {
+    // Timers and clocks of the node have a resolution of their own.
+    let earliest = Duration::from_secs_f64(*nominal.start()).saturating_sub(Duration::from_millis(200));
+    let latest = Duration::from_secs_f64(*nominal.end()) + SCHEDULING_SLACK;
+    assert!((earliest..=latest).contains(&elapsed), "after {elapsed:?}, not within {nominal:?} s");
 }
 
 /// `Ok` when the condition holds, else the message: what closures for [`eventually`] return.

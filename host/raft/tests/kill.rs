@@ -18,14 +18,17 @@ use muster_core::persist::{Command, HealthFlip, MemoryRows};
 use muster_core::{Instance, Overlay};
 use muster_raft::{RaftOptions, Store};
 use std::hash::{BuildHasher, Hasher, RandomState};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 use support::{Node, RowMap, options, service};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdout};
+use tokio::process::{Child, ChildStderr};
 use tokio::sync::mpsc;
 
+/// Makes this program a writer: `SEED FIRST_NUMBERS PATH`.
+const WRITER: &str = "MUSTER_KILL_WRITER";
 const WRITERS: usize = 8;
 const LANES: u64 = 2;
 
@@ -88,10 +91,12 @@ async fn write(path: PathBuf, seed: u64, from: Vec<u64>) -> anyhow::Result<()> {
         let store = store.clone();
         tokio::spawn(async move {
             for number in from.. {
-                match store.propose(command(seed, writer, number)).await {
-                    Ok(_) => println!("{writer} {number}"),
-                    Err(error) => println!("failed {error}"),
-                }
+                let line = match store.propose(command(seed, writer, number)).await {
+                    Ok(_) => format!("{writer} {number}\n"),
+                    Err(error) => format!("failed {error}\n"),
+                };
+                // One write, so that a kill cannot split the line. Standard output belongs to the test harness.
+                let _ = std::io::stderr().write_all(line.as_bytes());
             }
         });
     }
@@ -156,16 +161,18 @@ impl Lane {
         self.check().await
     }
 
-    fn spawn(&self) -> anyhow::Result<(Child, Lines<BufReader<ChildStdout>>)> {
+    fn spawn(&self) -> anyhow::Result<(Child, Lines<BufReader<ChildStderr>>)> {
         let from: Vec<String> = self.done.iter().map(u64::to_string).collect();
         let mut child = tokio::process::Command::new(std::env::current_exe()?)
-            .args(["write", &self.path().display().to_string(), &self.seed.to_string(), &from.join(",")])
+            .arg("--nocapture")
+            .env(WRITER, format!("{} {} {}", self.seed, from.join(","), self.path().display()))
             .stdin(Stdio::null())
-            .stdout(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
             .kill_on_drop(true)
             .spawn()?;
-        let stdout = child.stdout.take().ok_or_else(|| anyhow::anyhow!("no stdout"))?;
-        Ok((child, BufReader::new(stdout).lines()))
+        let stderr = child.stderr.take().context("no stderr")?;
+        Ok((child, BufReader::new(stderr).lines()))
     }
 
     /// The command of `writer` after those that are done.
@@ -222,7 +229,7 @@ enum Moment {
 /// Lets the writer run until `moment`, kills it, and answers all it had acknowledged.
 async fn acknowledgements(
     child: &mut Child,
-    mut lines: Lines<BufReader<ChildStdout>>,
+    mut lines: Lines<BufReader<ChildStderr>>,
     moment: Moment,
 ) -> anyhow::Result<Vec<(usize, u64)>> {
     let mut seen = Vec::new();
@@ -285,14 +292,12 @@ async fn rounds() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn main() -> anyhow::Result<()> {
-    let arguments: Vec<String> = std::env::args().collect();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
-        ["write", path, seed, from] => {
-            let from = from.split(',').map(str::parse).collect::<Result<_, _>>()?;
-            runtime.block_on(write(path.into(), seed.parse()?, from))
-        }
-        _ => runtime.block_on(rounds()),
-    }
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kill_at_any_moment_loses_no_acknowledged_write() -> anyhow::Result<()> {
+    let Ok(writer) = std::env::var(WRITER) else { return rounds().await };
+    let [seed, from, path] = writer.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+        anyhow::bail!("invalid {WRITER}: {writer}");
+    };
+    let from = from.split(',').map(str::parse).collect::<Result<_, _>>()?;
+    write(path.into(), seed.parse()?, from).await
 }

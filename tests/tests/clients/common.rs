@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 /// How long something that happens at once may take on a machine that starts JVMs beside it.
-pub(crate) const SOON: Duration = Duration::from_secs(15);
+pub(crate) const SOON: Duration = Duration::from_secs(25);
 
 /// Room for an instance registered over HTTP that must outlive its test without sending beats.
 pub(crate) const LASTING: &str =

@@ -2,7 +2,7 @@
 
 use crate::common::{SOON, keeper, listed, node, pair, secs, up, wait_listed};
 use muster_tests::client::{Client, Outcome, Sdk, Transport};
-use muster_tests::{Clock, addr, name, wait};
+use muster_tests::{Clock, addr, assert_timer, name, wait};
 
 /// Healthy at every look for longer than silence would be tolerated. Over gRPC there are no beats:
 /// the connection keeps it. N103, N225.
@@ -31,14 +31,15 @@ pub(crate) fn dies(sdk: &'static Sdk) -> Outcome {
     let clock = Clock::start();
     provider.kill();
     if sdk.transport == Transport::Grpc {
-        wait_listed(node(), &s, secs(5.0), &[stays]);
+        wait_listed(node(), &s, secs(12.0), &[stays]);
         return Ok(());
     }
-    wait_listed(node(), &s, secs(25.0), &[stays.clone(), format!("{ip}:8080=false")]);
+    wait_listed(node(), &s, secs(30.0), &[stays.clone(), format!("{ip}:8080=false")]);
     let ill = clock.elapsed();
-    wait_listed(node(), &s, secs(25.0), &[stays]);
+    wait_listed(node(), &s, secs(30.0), &[stays]);
     let gone = clock.elapsed();
-    assert!(ill > secs(9.5) && ill < secs(21.5), "unhealthy after {ill:?}");
-    assert!(gone > secs(24.5) && gone < secs(36.5), "gone after {gone:?}");
+    // The SDK may have been late with its last heartbeat.
+    assert_timer(ill, 7.0..=20.0);
+    assert_timer(gone, 22.0..=35.0);
     Ok(())
 }

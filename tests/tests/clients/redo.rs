@@ -128,8 +128,8 @@ fn n223_silent_connections_are_dropped_after_20_seconds_and_redone() {
             let before = clock.elapsed();
             let stays = there(service);
             let after = clock.elapsed();
-            assert!(stays || after > secs(14.5), "{service:?} gone after {after:?}");
-            assert!(!stays || before < secs(31.0), "{service:?} still there after {before:?}");
+            assert!(stays || after > secs(12.0), "{service:?} gone after {after:?}");
+            assert!(!stays || before < secs(38.0), "{service:?} still there after {before:?}");
             stays
         });
         pause(secs(0.1));

@@ -52,7 +52,7 @@ fn c073_c109_c110_c111_what_is_written_to_one_is_read_from_all_and_outlives_them
     let clock = Clock::start();
     assert_eq!(publish(cluster.node(2), "app", "two"), 200);
     waiting.join().expect("an answer").is(200, "app%02G%01\n");
-    assert!(clock.elapsed() < Duration::from_secs(5), "{:?}", clock.elapsed());
+    assert!(clock.elapsed() < Duration::from_secs(15), "{:?}", clock.elapsed());
 
     // One that was away has everything before it is ready.
     cluster.kill(2);

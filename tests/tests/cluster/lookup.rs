@@ -14,7 +14,7 @@ use tempfile::TempDir;
 /// In which a change of the member file must be seen.
 const SEEN: Duration = Duration::from_secs(2);
 /// What a busy machine may add to that.
-const MARGIN: Duration = Duration::from_secs(2);
+const MARGIN: Duration = muster_tests::wait::SCHEDULING_SLACK;
 
 /// Replaced as a whole, as an editor or a configuration tool does it.
 fn write_list(file: &Path, members: &[String]) {
@@ -158,10 +158,9 @@ fn n309_an_address_server_is_asked_every_five_seconds() {
     let begun = server.asked().len();
     assert!(begun >= 1 && server.asked()[0].line == "GET /nacos/serverlist HTTP/1.1");
     next(begun + 1);
-    for more in 2..4 {
-        let gap = next(begun + more);
-        assert!(gap > Duration::from_millis(4_500) && gap < Duration::from_secs(5) + MARGIN, "{gap:?}");
-    }
+    // Two intervals together, since observing one request late shortens the next gap.
+    let gaps = next(begun + 2) + next(begun + 3);
+    assert!(gaps > Duration::from_secs(7) && gaps < Duration::from_secs(10) + MARGIN, "{gaps:?}");
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Beats and what happens without them.
 
 use crate::common::{
-    LASTING, SOON, beat, grpc_register, host, list, listed, node, register, secs, texts, turn, wait_listed,
+    LASTING, SOON, beat, grpc_register, host, listed, node, register, secs, texts, turn, wait_listed,
 };
 use muster_tests::grpc::SETUP;
 use muster_tests::udp::Subscriber;
 use muster_tests::wait::hold;
-use muster_tests::{Clock, Config, Grpc, Node, Request, addr, encode, eventually, name, never};
+use muster_tests::{Clock, Config, Grpc, Node, Request, addr, assert_timer, encode, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -97,10 +97,10 @@ fn life(clock: &Clock, service: &str, ip: &str, limit: Duration) -> (Duration, D
     (ill, gone)
 }
 
-/// Allows the 5 s between looks that Nacos has, and some for a busy machine.
+/// Allows the 5 s between scans that Nacos has.
 #[track_caller]
 fn within(time: Duration, from: f64) {
-    assert!(time >= secs(from - 0.1) && time <= secs(from + 6.0), "{time:?}, not {from} s");
+    assert_timer(time, from..=from + 5.0);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn n101_without_expiry_nothing_is_removed() {
     let timing = "preserved.heart.beat.interval=1000,preserved.heart.beat.timeout=1000,preserved.ip.delete.timeout=2000";
     register(&node, "orders", &ip, &format!("&metadata={}", encode(timing)));
     let ill = format!("{ip}:8080=false");
-    wait_listed(&node, "orders", secs(8.0), &[&ill]);
+    wait_listed(&node, "orders", secs(14.0), &[&ill]);
     never(secs(12.0), || {
         let now = listed(&node, "orders");
         hold(now == [ill.clone()], || format!("{now:?}"))
@@ -179,7 +179,7 @@ fn n102_with_checks_off_silence_changes_nothing() {
     });
     // and on again: the silence counts from the last beat
     turn(&node, "check", "true");
-    wait_listed(&node, "orders", secs(7.0), &[]);
+    wait_listed(&node, "orders", secs(14.0), &[]);
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn n106_a_client_without_publications_goes_after_30_seconds() {
     let id = format!("{ip}:8080#true");
     assert!(client(&id));
     let gone =
-        eventually(secs(40.0), || hold(!client(&id), || format!("{id} is there")).map(|()| clock.elapsed()));
+        eventually(secs(45.0), || hold(!client(&id), || format!("{id} is there")).map(|()| clock.elapsed()));
     within(gone, 30.0);
 }
 
@@ -250,10 +250,10 @@ fn n107_an_idle_client_goes_after_180_seconds_even_with_publications() {
     let clock = Clock::start();
     register(node(), &s, &ip, LASTING);
     let id = format!("{ip}:8080#true");
-    let gone = eventually(secs(190.0), || {
-        let there = client(&id);
-        assert_eq!(there, !list(node(), &s, "")["hosts"].as_array().is_none_or(Vec::is_empty), "{id}");
-        muster_tests::wait::pause(Duration::from_millis(300));
+    let gone = eventually(secs(195.0), || {
+        let (there, is_listed) = (client(&id), !listed(node(), &s).is_empty());
+        // It may expire between the two requests.
+        assert!(there == is_listed || !client(&id) && there, "{id}");
         hold(!there, || format!("{id} is there")).map(|()| clock.elapsed())
     });
     within(gone, 180.0);

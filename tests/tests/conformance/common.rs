@@ -16,8 +16,9 @@ pub(crate) use muster_tests::udp::hosts;
 pub(crate) const LASTING: &str =
     "&metadata=preserved.heart.beat.timeout%3D600000%2Cpreserved.ip.delete.timeout%3D600000";
 
-/// How long something that happens at once may take on a busy machine.
-pub(crate) const SOON: Duration = Duration::from_secs(3);
+/// How long something that happens at once may take on a busy machine. It is below the 10 s after which a UDP push is resent
+/// and the 15 s after which an instance expires, so neither can satisfy a test by accident.
+pub(crate) const SOON: Duration = Duration::from_secs(9);
 
 /// The node that all tests share which change no switch.
 pub(crate) fn node() -> &'static Node {

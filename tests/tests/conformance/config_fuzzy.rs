@@ -1,6 +1,6 @@
 //! Fuzzy watch of configurations.
 
-use crate::common::{client, node, secs};
+use crate::common::{SOON, client, node, secs};
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::hold;
 use muster_tests::{Grpc, Node, Request, eventually, name, never};
@@ -49,14 +49,13 @@ fn c093_c094_c096_what_matches_is_told_and_then_what_comes_and_goes() {
     publish(node(), &new, "1");
     publish(node(), &new, "2");
     node().delete(format!("/nacos/v1/cs/configs?dataId={new}&group=G")).is(200, "true");
-    eventually(secs(5.0), || changes(&["CONFIG_CHANGED", "DELETE_CONFIG"]));
+    eventually(SOON, || changes(&["CONFIG_CHANGED", "DELETE_CONFIG"]));
 
     // What it knows is not told again; what is no longer there is.
     let mut known: Vec<String> = ids.iter().map(|id| format!("{id}+G+public")).collect();
     known.push(format!("{stem}-gone+G+public"));
     watch(&watcher, &pattern, "WATCH", &known.iter().map(String::as_str).collect::<Vec<_>>());
-    let sync =
-        watcher.wait_for(secs(5.0), |message| message.json["syncType"] == "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
+    let sync = watcher.wait_for(SOON, |message| message.json["syncType"] == "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
     assert_eq!(sync.json["contexts"], json!([{"groupKey": known[23], "changedType": "DELETE_CONFIG"}]));
 
     watch(&watcher, &pattern, "CANCEL_WATCH", &[]);
@@ -72,7 +71,7 @@ fn c095_patterns_and_matches_have_limits() {
     let full = watch(&watcher, "public>>G>>many-*", "WATCH", &[]);
     assert_eq!([&full["errorCode"], &full["success"]], [&json!(50_311), &json!(false)]);
     publish(&node, "many-new", "x");
-    watcher.wait_for(secs(5.0), |message| message.json["groupKey"] == "many-new+G+public");
+    watcher.wait_for(SOON, |message| message.json["groupKey"] == "many-new+G+public");
     for at in 1..20 {
         assert_eq!(watch(&watcher, &format!("public>>G>>p{at}"), "WATCH", &[])["errorCode"], 0, "{at}");
     }

@@ -1,9 +1,9 @@
 //! Who is told of changes: long polls over HTTP, and connections.
 
-use crate::common::{client, node, secs};
+use crate::common::{SOON, client, node, secs};
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::{hold, never};
-use muster_tests::{Clock, Grpc, Reply, Request, encode, eventually, name};
+use muster_tests::{Clock, Grpc, Reply, Request, assert_timer, encode, eventually, name};
 use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;
@@ -38,10 +38,10 @@ fn listeners(id: &str) -> Value {
 fn c055_c062_without_a_change_a_poll_is_held_for_half_a_second_less_than_it_said() {
     let line = format!("{}\u{2}G\u{2}\u{1}", name("none"));
     let (reply, took) = poll(&line, Some("30000"), &[("Long-Pulling-Timeout-No-Hangup", "true")]);
-    assert!(reply.is(200, "").status == 200 && took < secs(5.0), "{took:?}");
+    assert!(reply.is(200, "").status == 200 && took < SOON, "{took:?}");
     let (reply, took) = poll(&line, Some("30000"), &[]);
     reply.is(200, "");
-    assert!((29_400..31_000).contains(&took.as_millis()), "{took:?}");
+    assert_timer(took, 29.5..=29.5);
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn c057_c058_c059_c060_c061_c067_what_is_out_of_date_is_answered_at_once() {
     ] {
         let (reply, took) = poll(&line, Some("30000"), &[]);
         reply.is(200, &wanted);
-        assert!(took < secs(5.0), "{took:?}");
+        assert!(took < SOON, "{took:?}");
     }
     let (short, _) = poll(&format!("{id}\u{2}G\u{2}old\u{1}"), None, &[]);
     assert_eq!(short.header("probe-modify-response"), Some(format!("{id}:G;").as_str()));
@@ -95,7 +95,7 @@ fn c063_c064_c065_c071_c072_a_change_ends_the_poll_and_the_same_text_does_not() 
     let (reply, _) = waiting.join().expect("an answer");
     reply.is(200, &format!("{id}%02G%01\n"));
     // a second, and some for a busy machine; the poll would last 30
-    assert!(clock.elapsed() < secs(5.0), "{:?}", clock.elapsed());
+    assert!(clock.elapsed() < SOON, "{:?}", clock.elapsed());
 
     let waiting = held("92eb5ffee6ae2fec3ad71c777531578f");
     node().delete(format!("{V1}?dataId={id}&group=G")).is(200, "true");

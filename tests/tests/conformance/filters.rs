@@ -1,6 +1,6 @@
 //! Push filters that are bound and freed by commands while the node runs.
 
-use crate::common::{LASTING, done, plugin, register, secs};
+use crate::common::{LASTING, SOON, done, plugin, register, secs};
 use muster_test_guests::component;
 use muster_tests::udp::Subscriber;
 use muster_tests::wait::hold;
@@ -55,7 +55,7 @@ fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
     register(&node, "other");
     assert_eq!((listed(&node, "bound"), listed(&node, "other")), (2, 2));
     let subscriber = subscribe(&node, "bound");
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 2);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 2);
 
     let size = r#"{"size":1}"#;
     let said =
@@ -65,7 +65,7 @@ fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
         "{said}"
     );
     assert!(said.contains("every service; {\"size\":\"2\"}"), "{said}");
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 1);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
     assert_eq!((listed(&node, "bound"), listed(&node, "other")), (1, 2), "the narrowest counts");
 
     for (words, why) in [
@@ -97,13 +97,13 @@ fn lists_are_pushed_again_when_their_filter_is_called_again() {
     let bind = ["bind", "subset", "--service", "called", "--settings", r#"{"size":1}"#];
     // a busy machine is no fault of the filter
     done(&node, &[&bind[..], &["--on-fault", "none", "--timeout", "5s"]].concat());
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 1);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
     done(&node, &["quarantine", "subset"]);
     // a list about which the filter has not said anything yet
     register(&node, "called", "10.0.0.3", LASTING);
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().is_empty());
+    subscriber.wait_for(SOON, |packet| packet.hosts().is_empty());
     done(&node, &["quarantine", "subset", "--release"]);
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 1);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
 }
 
 #[test]
@@ -124,11 +124,11 @@ fn lists_are_pushed_again_when_their_filter_has_another_version() {
     // who does not ask again is forgotten after 30 s (N201), and compiling may take longer
     eventually(secs(90.0), || {
         ask(&node, "versions", &subscriber);
-        let pushed = subscriber.receive(secs(5.0)).map(|packet| packet.hosts().len());
+        let pushed = subscriber.receive(SOON).map(|packet| packet.hosts().len());
         hold(pushed == Some(2), || format!("{pushed:?}"))
     });
     done(&node, &["rollback", "guest"]);
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 1);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
 
     // one that would leave an empty list does not come so far
     put(&folder, "chooses_nobody");
@@ -158,11 +158,11 @@ fn lists_are_pushed_again_when_their_filter_recovers_by_itself() {
     }
     let subscriber = subscribe(&node, "recovers");
     register(&node, "recovers", "10.0.0.3", LASTING);
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().is_empty());
+    subscriber.wait_for(SOON, |packet| packet.hosts().is_empty());
     // the quarantine lasts for 30 s, and who does not ask again is forgotten (N201)
     eventually(secs(60.0), || {
         ask(&node, "recovers", &subscriber);
-        let pushed = subscriber.receive(secs(5.0)).map(|packet| packet.hosts().len());
+        let pushed = subscriber.receive(SOON).map(|packet| packet.hosts().len());
         hold(pushed == Some(1), || format!("{pushed:?}"))
     });
 }
@@ -179,12 +179,12 @@ fn subscribers_are_labelled_by_a_command_and_pushed_their_lists_again() {
         register(&node, "labelled", ip, &metadata);
     }
     let subscriber = subscribe(&node, "labelled");
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 2);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 2);
     // narrower than what the settings say
     let said = done(&node, &["label", "127.0.0.1/32", "zone=a"]);
     assert!(said.contains("127.0.0.1/32         zone=a; on all members"), "{said}");
     assert!(said.contains("127.0.0.0/8          zone=b; by the file of this node"), "{said}");
-    subscriber.wait_for(secs(5.0), |packet| packet.hosts().len() == 1);
+    subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
     for (words, why) in [
         (&["label", "127.0.0.1/33", "zone=a"][..], "network: must be one such as 10.1.0.0/16"),
         (&["label", "127.0.0.1/32", "zone"], "NAME=VALUE"),

@@ -1,6 +1,6 @@
 //! L: fuzzy watch.
 
-use crate::common::{client, grpc_register, instance_body, secs};
+use crate::common::{SOON, client, grpc_register, instance_body, secs};
 use muster_tests::grpc::{Message, SETUP};
 use muster_tests::wait::hold;
 use muster_tests::{Clock, Config, Grpc, Node, addr, eventually, name, never};
@@ -110,7 +110,7 @@ fn n273_n274_n275_only_the_difference_is_sent() {
     assert_eq!(sync.json["syncType"], "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
     assert_eq!(sync.json["contexts"], json!([{"serviceKey": was, "changedType": "DELETE_SERVICE"}]));
     // nacos-client 3.2.1 looks for no deletion in a difference: it is told once more
-    let change = gone.wait_for(secs(5.0), |message| message.kind == CHANGE);
+    let change = gone.wait_for(SOON, |message| message.kind == CHANGE);
     assert_eq!(
         (&change.json["serviceKey"], &change.json["changedType"]),
         (&json!(was), &json!("DELETE_SERVICE"))
@@ -143,7 +143,7 @@ fn n275_after_a_start_a_deletion_is_told_when_the_service_had_the_time_to_come_b
     }
     let gone: BTreeSet<String> = keys[1..].iter().cloned().collect();
     eventually(secs(20.0), || hold(deletions() == gone, || format!("{:?}", watcher.received())));
-    let sync = watcher.wait_for(secs(5.0), |message| message.kind == SYNC);
+    let sync = watcher.wait_for(SOON, |message| message.kind == SYNC);
     assert_eq!(sync.json["contexts"], json!([{"serviceKey": keys[2], "changedType": "DELETE_SERVICE"}]));
 }
 
@@ -155,7 +155,7 @@ fn n276_n277_n279_services_that_come_and_go_are_told_until_the_watch_ends() {
     wait_finish(&watcher, &pattern);
     let key = format!("public@@{group}@@{s}");
     let wait = |kind: &str| {
-        let told = watcher.wait_for(secs(5.0), |m| m.kind == CHANGE && m.json["changedType"] == kind);
+        let told = watcher.wait_for(SOON, |m| m.kind == CHANGE && m.json["changedType"] == kind);
         let id = told.json["requestId"].clone();
         assert_eq!(
             told.json,

@@ -1,9 +1,11 @@
 //! J: the life of connections, their limits, and what slow or broken clients cost.
 
-use crate::common::{client, grpc_register, grpc_subscribe, instance_body, listed, node, secs, service_body};
+use crate::common::{
+    SOON, client, grpc_register, grpc_subscribe, instance_body, listed, node, secs, service_body,
+};
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::{hold, pause};
-use muster_tests::{Clock, Config, Grpc, Node, addr, eventually, name};
+use muster_tests::{Clock, Config, Grpc, Node, addr, assert_timer, eventually, name};
 
 const DETECTION: &str = "ClientDetectionRequest";
 
@@ -16,15 +18,15 @@ fn n222_n223_silence_is_asked_about_after_20_s_and_whoever_does_not_answer_is_cl
     let (answering, silent) = (client(), client());
     let (s, ip) = (name("orders"), addr());
     silent.stop_answering();
-    grpc_register(&silent, &s, &ip);
     let clock = Clock::start();
-    let asked = silent.wait_for(secs(30.0), |message| message.kind == DETECTION);
-    assert!(clock.elapsed() > secs(19.0) && clock.elapsed() < secs(25.0), "{:?}", clock.elapsed());
+    grpc_register(&silent, &s, &ip);
+    let asked = silent.wait_for(secs(35.0), |message| message.kind == DETECTION);
+    assert_timer(clock.elapsed(), 20.0..=23.0);
     let id = asked.json["requestId"].as_str().unwrap_or_default();
     assert_eq!(asked.text, format!(r#"{{"headers":{{}},"requestId":"{id}","module":"internal"}}"#));
     eventually(secs(15.0), || hold(silent.is_closed(), || "still open".into()));
-    assert!(clock.elapsed() > secs(24.0) && clock.elapsed() < secs(30.0), "{:?}", clock.elapsed());
-    eventually(secs(3.0), || hold(listed(node(), &s).is_empty(), || "instances stay".into()));
+    assert_timer(clock.elapsed(), 25.0..=28.0);
+    eventually(SOON, || hold(listed(node(), &s).is_empty(), || "instances stay".into()));
     // whoever answers is asked again after the next silence, and stays
     eventually(secs(45.0), || {
         hold(answering.received_of(DETECTION).len() >= 2, || format!("{:?}", answering.received()))
@@ -47,12 +49,11 @@ fn n224_who_checks_its_health_every_5_s_is_never_asked() {
 #[test]
 fn a_half_open_connection_loses_its_instances_within_20_to_28_s() {
     let (client, s, ip) = (client(), name("orders"), addr());
-    grpc_register(&client, &s, &ip);
     let clock = Clock::start();
+    grpc_register(&client, &s, &ip);
     client.freeze();
     eventually(secs(40.0), || hold(listed(node(), &s).is_empty(), || "still there".into()));
-    // a second for a busy machine
-    assert!(clock.elapsed() > secs(19.5) && clock.elapsed() < secs(29.0), "{:?}", clock.elapsed());
+    assert_timer(clock.elapsed(), 20.0..=28.0);
 }
 
 #[test]
@@ -92,7 +93,7 @@ fn requests_beyond_what_the_node_may_hold_are_refused_and_nothing_is_kept() {
     let refused = client.try_ask("ServiceQueryRequest", &big).expect_err("more than the node may hold");
     assert_eq!(refused.status, Some(8), "{refused:?}");
     client.ask("HealthCheckRequest", "{}").ok("HealthCheckResponse");
-    eventually(secs(5.0), || {
+    eventually(SOON, || {
         let held = node.metric("muster_grpc_held_bytes");
         hold(held < 1.0, || format!("{held} bytes are still held"))
     });

@@ -1,7 +1,7 @@
 //! K: naming over gRPC, and what earlier areas say of gRPC.
 
 use crate::common::{
-    LASTING, client, grpc_list, grpc_register, grpc_subscribe, host, instance_body, list, listed, node,
+    LASTING, SOON, client, grpc_list, grpc_register, grpc_subscribe, host, instance_body, list, listed, node,
     register, secs, service_body, texts, wait_listed,
 };
 use muster_tests::grpc::SETUP;
@@ -111,14 +111,14 @@ fn n246_n247_a_persistent_instance_outlives_its_connection() {
     assert_eq!(answer.ok("InstanceResponse")["type"], "registerInstance");
     drop(client);
     let again = crate::common::client();
-    eventually(secs(5.0), || {
+    eventually(SOON, || {
         let clients = texts(&node().get("/nacos/v2/ns/client/list").data());
         hold(clients.contains(&format!("{ip}:8080#false")), || format!("{clients:?}"))
     });
     assert_eq!(list(node(), &s, "")["hosts"][0]["ephemeral"], false);
     let answer = again.ask("PersistentInstanceRequest", &body("deregisterInstance"));
     assert_eq!(answer.ok("InstanceResponse")["type"], "deregisterInstance");
-    wait_listed(node(), &s, secs(5.0), &[]);
+    wait_listed(node(), &s, SOON, &[]);
     let answer = again.ask("PersistentInstanceRequest", &body("x"));
     assert_eq!(answer.fails("ErrorResponse", 400, 400), "Unsupported request type x");
 }
@@ -146,7 +146,7 @@ fn n017_n022_n024_a_list_is_complete_bears_the_bare_name_and_holds_no_null() {
     let query = client.ask("ServiceQueryRequest", &service_body(&s, r#","cluster":"DEFAULT""#));
     let subscribe = service_body(&s, r#","subscribe":true,"clusters":"DEFAULT""#);
     let subscribe = client.ask("SubscribeServiceRequest", &subscribe);
-    let push = client.wait_for(secs(5.0), |message| message.kind == "NotifySubscriberRequest");
+    let push = client.wait_for(SOON, |message| message.kind == "NotifySubscriberRequest");
     // every message of every test is searched for nulls as it is read
     for message in [query, subscribe, push] {
         let info = &message.json["serviceInfo"];
@@ -249,7 +249,7 @@ fn n126_n268_one_host_of_two_clients_appears_once_and_redo_leaves_one_copy() {
     assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
     assert_eq!(grpc_list(&next, &s, ""), shown(&ip, &[8080]));
     drop(former);
-    eventually(secs(5.0), || {
+    eventually(SOON, || {
         let publishers =
             node().get(format!("/nacos/v3/admin/ns/client/service/publisher/list?serviceName={s}")).data();
         hold(publishers.as_array().map(Vec::len) == Some(1), || publishers.to_string())
@@ -315,7 +315,7 @@ fn http_and_grpc_clients_see_each_other() {
     let both = [format!("{mine}:8080=true"), format!("{theirs}:8080=true")];
     assert_eq!(listed(node(), &s), both);
     assert_eq!(grpc_list(&client, &s, ""), both);
-    client.wait_push(secs(5.0), &s, &[&both[0], &both[1]]);
+    client.wait_push(SOON, &s, &[&both[0], &both[1]]);
 }
 
 #[test]

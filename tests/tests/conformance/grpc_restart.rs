@@ -2,7 +2,7 @@
 //! back or had the time to be. Where those lists are lost: no push, until there is something to tell.
 
 use crate::common::{
-    LASTING, beat, grpc_list, grpc_register, grpc_subscribe, instance_body, listed, register, secs,
+    LASTING, SOON, beat, grpc_list, grpc_register, grpc_subscribe, instance_body, listed, register, secs,
 };
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::hold;
@@ -39,7 +39,7 @@ fn a_subscriber_that_is_back_before_its_providers_gets_the_list_of_before() {
     let (provider, watcher) = (connect(&node), connect(&node));
     grpc_register(&provider, &s, &ip);
     assert_eq!(grpc_subscribe(&watcher, &s), [host.as_str()]);
-    watcher.wait_push(secs(5.0), &s, &[&host]);
+    watcher.wait_push(SOON, &s, &[&host]);
     watcher.forget();
     node.stop();
     assert!(watcher.received().is_empty(), "the end of a node is no news: {:?}", watcher.received());
@@ -48,13 +48,13 @@ fn a_subscriber_that_is_back_before_its_providers_gets_the_list_of_before() {
     assert!(node.metric("muster_instances") < 0.1, "nobody is registered");
     let watcher = connect(&node);
     assert_eq!(grpc_subscribe(&watcher, &s), [host.as_str()]);
-    watcher.wait_push(secs(5.0), &s, &[&host]);
+    watcher.wait_push(SOON, &s, &[&host]);
     never(secs(2.0), || hold(listed(&node, &s) == [host.as_str()], || format!("{:?}", listed(&node, &s))));
     watcher.forget();
     let provider = connect(&node);
     grpc_register(&provider, &s, &ip);
     assert_eq!(remembered(&node), 0);
-    watcher.wait_push(secs(5.0), &s, &[&host]);
+    watcher.wait_push(SOON, &s, &[&host]);
     assert_eq!(watcher.received().len(), 1);
     assert!(node.metric("muster_held_empty_pushes_total") < 0.1);
     assert!(node.metric("muster_grpc_pushes_acknowledged_total") >= 1.0);
@@ -62,7 +62,7 @@ fn a_subscriber_that_is_back_before_its_providers_gets_the_list_of_before() {
     assert!(node.metric("muster_grpc_push_latency_ms_sum") >= 400.0);
     // it is a registered instance now: it goes with its connection
     drop(provider);
-    watcher.wait_push(secs(5.0), &s, &[]);
+    watcher.wait_push(SOON, &s, &[]);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_deregistration_over_http_or_grpc_takes_out_what_is_only_remembered() {
     let answer = client.ask("InstanceRequest", &instance_body("deregisterInstance", &s, &two, ""));
     answer.ok("InstanceResponse");
     assert!(listed(&node, &s).is_empty());
-    watcher.wait_push(secs(5.0), &s, &[]);
+    watcher.wait_push(SOON, &s, &[]);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn where_the_lists_of_before_are_damaged_the_node_starts_and_empty_lists_are_not
     assert!((node.metric("muster_held_services") - 1.0).abs() < 0.1);
     let provider = connect(&node);
     grpc_register(&provider, &s, &ip);
-    let (push, _) = watcher.wait_push(secs(5.0), &s, &[&host]);
+    let (push, _) = watcher.wait_push(SOON, &s, &[&host]);
     assert_eq!(watcher.received(), [push]);
     assert!(node.metric("muster_held_services") < 0.1);
     wait_kept(&node, &[&ip]);
@@ -182,16 +182,16 @@ fn who_waits_for_providers_that_never_were_is_told_when_the_hold_is_over() {
         assert!(grpc_subscribe(&watcher, service).is_empty());
     }
     grpc_register(&provider, &t, &addr());
-    watcher.wait_for(secs(5.0), |message| message.hosts().len() == 1);
+    watcher.wait_for(SOON, |message| message.hosts().len() == 1);
     watcher.wait_push(secs(20.0), &s, &[]);
     assert!(node.metric("muster_held_services") < 0.1);
     // what becomes empty under the eyes of the node is told at once, as ever
     drop(provider);
-    watcher.wait_push(secs(5.0), &t, &[]);
+    watcher.wait_push(SOON, &t, &[]);
     // and so is a first subscription, now that the hold is over
     let late = name("late");
     assert!(grpc_subscribe(&watcher, &late).is_empty());
-    watcher.wait_push(secs(5.0), &late, &[]);
+    watcher.wait_push(SOON, &late, &[]);
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn redo_after_a_restart_leaves_the_same_registry() {
     drop(before);
     let after = publish(&node);
     for (s, ip) in &services {
-        eventually(secs(5.0), || {
+        eventually(SOON, || {
             let list = grpc_list(&after[0], s, "");
             hold(list == [format!("{ip}:8080=true")], || format!("{s}: {list:?}"))
         });

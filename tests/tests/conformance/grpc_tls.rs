@@ -1,6 +1,6 @@
 //! J: TLS and mutual TLS, with certificates made here.
 
-use crate::common::{grpc_register, secs};
+use crate::common::{SOON, grpc_register, secs};
 use muster_tests::grpc::{SETUP, wait};
 use muster_tests::process::Process;
 use muster_tests::tls::{Files, issue, issuer};
@@ -86,7 +86,7 @@ fn a_client_that_says_nothing_does_not_keep_its_place() {
     let files = Files::new();
     let node = Node::with(files.config(true));
     let silent = std::net::TcpStream::connect(node.grpc()).expect("a transport");
-    eventually(secs(5.0), || {
+    eventually(SOON, || {
         let now = node.metric("muster_grpc_connections");
         hold(now > 0.5, || format!("{now}"))
     });
@@ -108,7 +108,7 @@ fn renewed_certificates_are_read_on_a_hangup() {
     let key = std::fs::read_to_string(files.path("server.key")).expect("a key");
     files.write("server.key", "nothing\n");
     node.signal("HUP");
-    eventually(secs(5.0), || {
+    eventually(SOON, || {
         let log = node.log();
         hold(
             log.contains("the certificates were not read again") && log.contains("holds no private key"),
@@ -122,7 +122,7 @@ fn renewed_certificates_are_read_on_a_hangup() {
         files.write(file, &std::fs::read_to_string(renewed.path(file)).expect("a file"));
     }
     node.signal("HUP");
-    eventually(secs(5.0), || {
+    eventually(SOON, || {
         try_tls(node.grpc(), renewed.client(None, &[b"h2"])).map(drop).map_err(|error| error.to_string())
     });
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("the certificate of before");
@@ -136,7 +136,7 @@ fn check(folder: &Path, config: &Config) -> (bool, String) {
     let mut process =
         Process::start(Command::new(muster_tests::node::binary()).arg("check-config").arg(&file), None);
     let status = process.wait(secs(60.0));
-    let said = eventually(secs(5.0), || {
+    let said = eventually(SOON, || {
         let text = process.log.text();
         if text.ends_with('\n') { Ok(text) } else { Err(text) }
     });

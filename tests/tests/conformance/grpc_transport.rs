@@ -1,6 +1,8 @@
 //! J: transport and handshake.
 
-use crate::common::{client, grpc_register, grpc_subscribe, instance_body, listed, node, secs, service_body};
+use crate::common::{
+    SOON, client, grpc_register, grpc_subscribe, instance_body, listed, node, secs, service_body,
+};
 use muster_tests::grpc::{Payload, SETUP, frame};
 use muster_tests::wait::hold;
 use muster_tests::{Config, Grpc, Node, addr, eventually, name, never};
@@ -146,7 +148,7 @@ fn n213_undecodable_json_is_answered_with_502() {
 fn n215_n217_a_setup_with_an_ability_table_is_acknowledged_with_ours() {
     for setup in [JAVA_SETUP, &JAVA_SETUP.replace(r#"{"fuzzyWatch":true,"lock":true,"mcp":true}"#, "{}")] {
         let client = connect().set_up(setup);
-        let ack = client.wait_for(secs(5.0), |message| message.kind == "SetupAckRequest");
+        let ack = client.wait_for(SOON, |message| message.kind == "SetupAckRequest");
         assert_eq!(
             ack.text,
             r#"{"headers":{},"abilityTable":{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":true},"module":"internal"}"#
@@ -195,7 +197,7 @@ fn a_request_that_follows_its_setup_at_once_finds_it() {
         client.open();
         client.say("ConnectionSetupRequest", SETUP);
         // The stream is there before the setup is read; the request waits for it.
-        eventually(secs(5.0), || {
+        eventually(SOON, || {
             let answer = client.ask("InstanceRequest", &instance_body("registerInstance", &s, &addr(), ""));
             hold(answer.kind == "InstanceResponse", || format!("{answer:?}"))
         });
@@ -208,10 +210,10 @@ fn n225_the_end_of_a_transport_takes_its_instances_at_once_and_is_pushed() {
     let (s, ip) = (name("orders"), addr());
     grpc_register(&provider, &s, &ip);
     assert_eq!(grpc_subscribe(&watcher, &s), [format!("{ip}:8080=true")]);
-    watcher.wait_push(secs(5.0), &s, &[&format!("{ip}:8080=true")]);
+    watcher.wait_push(SOON, &s, &[&format!("{ip}:8080=true")]);
     drop(provider);
-    eventually(secs(3.0), || hold(listed(node(), &s).is_empty(), || "still there".into()));
-    watcher.wait_push(secs(5.0), &s, &[]);
+    eventually(SOON, || hold(listed(node(), &s).is_empty(), || "still there".into()));
+    watcher.wait_push(SOON, &s, &[]);
 }
 
 #[test]
@@ -265,7 +267,7 @@ fn n230_a_client_is_asked_to_go_elsewhere() {
     let here = id(&one);
     let target = "&redirectAddress=10.0.0.2%3A8848";
     node.get(format!("/nacos/v2/core/loader/reloadClient?connectionId={here}{target}")).is(200, "success");
-    let reset = one.wait_for(secs(5.0), |message| message.kind == "ConnectResetRequest");
+    let reset = one.wait_for(SOON, |message| message.kind == "ConnectResetRequest");
     let request = reset.json["requestId"].as_str().expect("an id");
     assert_eq!(
         reset.json,
@@ -275,7 +277,7 @@ fn n230_a_client_is_asked_to_go_elsewhere() {
     assert!(two.received().is_empty() && three.received().is_empty());
     // O-030: v3 changes by POST, in an envelope
     node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=2").data();
-    let reset = three.wait_for(secs(5.0), |message| message.kind == "ConnectResetRequest");
+    let reset = three.wait_for(SOON, |message| message.kind == "ConnectResetRequest");
     assert_eq!((&reset.json["serverIp"], &reset.json["serverPort"]), (&Value::Null, &Value::Null));
     node.get("/nacos/v2/core/loader/reloadClient?connectionId=nobody").is(200, "success");
     node.get("/nacos/v2/core/loader/reloadCurrent?count=x").has(400, "count");

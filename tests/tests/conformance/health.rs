@@ -6,10 +6,13 @@
 use crate::common::{client, instance_body, node, secs, turn};
 use muster_tests::ports::free_port;
 use muster_tests::target::{BlackHole, HttpTarget, TcpTarget};
-use muster_tests::wait::hold;
-use muster_tests::{Clock, Config, Node, encode, eventually, name, never};
+use muster_tests::wait::{SCHEDULING_SLACK, hold};
+use muster_tests::{Clock, Config, Node, assert_timer, encode, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
+
+/// The first check comes within 7 s.
+const FIRST_CHECK: Duration = Duration::from_secs(7).saturating_add(SCHEDULING_SLACK);
 
 const HTTP: &str = r#"{"type":"HTTP","path":"/health","headers":"","expectedResponseCode":200}"#;
 
@@ -32,8 +35,9 @@ fn add(node: &Node, s: &str, checker: &str) {
 #[track_caller]
 fn register(node: &Node, service: &str, port: u16, healthy: bool) -> Clock {
     let query = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false&healthy={healthy}");
+    let clock = Clock::start();
     node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
-    Clock::start()
+    clock
 }
 
 /// The real health of the only instance, without protection.
@@ -71,9 +75,8 @@ fn field(entry: &Value, name: &str) -> Value {
 fn n283_a_refused_connection_is_unhealthy_at_the_first_check() {
     let s = service(node(), r#"{"type":"TCP"}"#);
     let clock = register(node(), &s, free_port(), true);
-    assert!(healthy(node(), &s));
-    let at = wait(node(), &s, clock, false, secs(9.0));
-    assert!(at > secs(1.8) && at < secs(7.8), "{at:?}");
+    let at = wait(node(), &s, clock, false, FIRST_CHECK);
+    assert_timer(at, 2.0..=7.0);
     let turns = node().get("/nacos/v3/admin/muster/audit?of=health&size=1000").data();
     let is_about = |turn: &&Value| turn["altered"][0]["what"].as_str().is_some_and(|what| what.ends_with(&s));
     let turn = turns.as_array().unwrap().iter().find(is_about).unwrap();
@@ -88,7 +91,7 @@ fn n283_without_settings_the_check_is_tcp_on_the_instance_port() {
     let target = TcpTarget::open();
     let clock = register(node(), &refused, free_port(), true);
     register(node(), &open, target.port, false);
-    wait(node(), &refused, clock, false, secs(9.0));
+    wait(node(), &refused, clock, false, FIRST_CHECK);
     wait(node(), &open, clock, true, secs(25.0));
 }
 
@@ -137,7 +140,7 @@ fn n287_the_first_check_comes_after_2_to_7_seconds() {
     let targets: Vec<_> = (0..6).map(|_| TcpTarget::open()).collect();
     let clocks: Vec<_> = targets.iter().map(|t| register(node(), &s, t.port, true)).collect();
     let mut first = vec![None; targets.len()];
-    eventually(secs(9.0), || {
+    eventually(FIRST_CHECK, || {
         for ((seen, target), clock) in first.iter_mut().zip(&targets).zip(&clocks) {
             if seen.is_none() && target.accepted() > 0 {
                 *seen = Some(clock.elapsed());
@@ -146,7 +149,7 @@ fn n287_the_first_check_comes_after_2_to_7_seconds() {
         hold(first.iter().all(Option::is_some), || format!("{first:?}"))
     });
     for at in first.into_iter().flatten() {
-        assert!(at > secs(1.8) && at < secs(7.6), "{at:?}");
+        assert_timer(at, 2.0..=7.0);
     }
 }
 
@@ -166,7 +169,7 @@ fn n289_n290_any_other_status_is_unhealthy_at_once() {
         let s = service(node(), HTTP);
         let target = HttpTarget::open(status);
         let clock = register(node(), &s, target.port, true);
-        wait(node(), &s, clock, false, secs(9.0));
+        wait(node(), &s, clock, false, FIRST_CHECK);
         let asked = target.asked().len();
         assert!(asked <= 2, "{status}: {asked} checks");
     }
@@ -193,7 +196,7 @@ fn n293_an_expected_404_is_not_healthy_unless_the_rule_says_so() {
     let target = HttpTarget::open(404);
     let clock = register(node(), &nacos, target.port, true);
     register(node(), &own, target.port, false);
-    wait(node(), &nacos, clock, false, secs(9.0));
+    wait(node(), &nacos, clock, false, FIRST_CHECK);
     wait(node(), &own, clock, true, secs(30.0));
 }
 
@@ -204,7 +207,7 @@ fn n030_n294_the_configured_headers_are_sent() {
     let s = service(node(), checker);
     let target = HttpTarget::open(200);
     register(node(), &s, target.port, true);
-    let asked = eventually(secs(9.0), || target.asked().first().cloned().ok_or_else(|| "not asked".into()));
+    let asked = eventually(FIRST_CHECK, || target.asked().first().cloned().ok_or_else(|| "not asked".into()));
     assert_eq!(asked.line, "GET /h?deep=1 HTTP/1.1");
     let value = |name: &str| asked.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
     assert_eq!((value("x-one"), value("x-two")), (Some("1"), Some("2")), "{asked:?}");
@@ -275,7 +278,7 @@ fn n299_with_checks_off_health_stays() {
     register(&node, &s, free_port(), true);
     stays(&node, &s, true, secs(12.0));
     turn(&node, "check", "true");
-    wait(&node, &s, Clock::start(), false, secs(9.0));
+    wait(&node, &s, Clock::start(), false, FIRST_CHECK);
 }
 
 #[test]
@@ -286,7 +289,7 @@ fn n302_one_failure_is_enough_when_the_switch_says_so() {
     let s = service(&node, HTTP);
     let target = HttpTarget::open(503);
     let clock = register(&node, &s, target.port, true);
-    wait(&node, &s, clock, false, secs(9.0));
+    wait(&node, &s, clock, false, FIRST_CHECK);
     assert!(target.asked().len() <= 2, "{}", target.asked().len());
 }
 
@@ -310,12 +313,16 @@ fn n303_intervals_stay_between_their_limits() {
         muster_tests::wait::pause(Duration::from_millis(10));
     }
     let gaps: Vec<_> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    for gap in &gaps {
-        assert!(*gap > Duration::from_millis(350) && *gap < secs(5.9), "{gaps:?}");
+    // A stall of this thread distorts single gaps, but neither the number of checks nor the median.
+    for (count, time) in (0..).zip(&times) {
+        assert!(*time >= secs(0.45) * count, "more than two checks a second: {gaps:?}");
     }
-    let first = gaps.iter().take_while(|gap| **gap < secs(1.0)).count();
-    assert!(first >= 8, "not at the minimum: {gaps:?}");
-    assert!(gaps.last() > Some(&secs(2.0)), "failures did not lengthen it: {gaps:?}");
+    assert!(gaps.iter().all(|gap| *gap < secs(5.0) + SCHEDULING_SLACK), "{gaps:?}");
+    let mut passing = gaps[..times.iter().filter(|time| **time < secs(25.0)).count() - 1].to_vec();
+    passing.sort();
+    assert!((secs(0.35)..secs(1.0)).contains(&passing[passing.len() / 2]), "not at the minimum: {gaps:?}");
+    let failing = &gaps[passing.len()..];
+    assert!(failing.iter().any(|gap| *gap > secs(2.0)), "failures did not lengthen it: {gaps:?}");
 }
 
 #[test]
@@ -326,7 +333,7 @@ fn a_target_that_stops_and_comes_back_is_followed() {
     register(node(), &s, port, false);
     wait(node(), &s, Clock::start(), true, secs(25.0));
     target.close();
-    wait(node(), &s, Clock::start(), false, secs(6.0));
+    wait(node(), &s, Clock::start(), false, FIRST_CHECK);
     let again = TcpTarget::open_at(port);
     wait(node(), &s, Clock::start(), true, secs(25.0));
     drop(again);
@@ -356,11 +363,11 @@ fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_
     };
     for (status, wanted) in [(500, false), (200, true), (500, false)] {
         target.answer(status);
-        wait(&node, damped, Clock::start(), wanted, secs(10.0));
+        wait(&node, damped, Clock::start(), wanted, secs(20.0));
     }
-    wait(&node, &other, Clock::start(), false, secs(10.0));
+    wait(&node, &other, Clock::start(), false, secs(20.0));
     target.answer(200);
-    eventually(secs(10.0), || {
+    eventually(secs(20.0), || {
         let probe = explained(damped);
         hold(probe["last"]["outcome"] == "passed", || probe.to_string())
     });

@@ -3,9 +3,8 @@
 //! A test is named after the statements of the Nacos behaviour list that it shows (`n055_…`);
 //! `tests/statements` tells which statements have no test. Tests of an area share one node and
 //! keep apart by their own service names, addresses and namespaces; a test that turns a switch
-//! or needs other settings starts its own node. Most of the time is waiting that the statements
-//! prescribe (15, 30, 60, 180 s), so everything is one program whose tests run at the same time:
-//! `tests/run` gives it as many threads as it has tests.
+//! or needs other settings starts its own node. Most tests wait for timers, so `tests/run` runs many at a time, and leaves the
+//! longest waits to its `realtime` suite.
 
 mod access;
 mod access_holes;

@@ -1,6 +1,6 @@
 //! Switches, metrics and the traffic gate. Tests that turn something have a node of their own.
 
-use crate::common::{keys, list, node, register, secs, turn};
+use crate::common::{SOON, keys, list, node, register, secs, turn};
 use muster_tests::ports::free_port;
 use muster_tests::process::Process;
 use muster_tests::udp::Subscriber;
@@ -134,8 +134,8 @@ fn n179_a_push_version_above_the_clients_stops_its_pushes() {
     let go = subscribe(&node, "orders", "Nacos-Go-Client:v1.1.4");
     register(&node, "orders", &addr(), "");
     // numbers are compared, not text
-    newer.wait_for(secs(3.0), |p| p.hosts().len() == 1);
-    go.wait_for(secs(3.0), |p| p.hosts().len() == 1);
+    newer.wait_for(SOON, |p| p.hosts().len() == 1);
+    go.wait_for(SOON, |p| p.hosts().len() == 1);
     assert!(java.receive(secs(2.0)).is_none());
 }
 
@@ -195,7 +195,7 @@ fn n183_n184_n185_n186_n187_an_overridden_status_closes_the_gate() {
     node.post(&post).ok();
     // N187: the computed status returns
     peer("PUT", "null").ok();
-    eventually(secs(6.0), || hold(node.get(get).status == 200, || "closed".into()));
+    eventually(SOON, || hold(node.get(get).status == 200, || "closed".into()));
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json(), json!({"status": "UP"}));
 }
 

@@ -6,7 +6,9 @@ use crate::common::{
 use muster_tests::ports::free_port;
 use muster_tests::target::TcpTarget;
 use muster_tests::wait::{hold, pause};
-use muster_tests::{Clock, Config, Node, Reply, Request, addr, encode, eventually, name, never};
+use muster_tests::{
+    Clock, Config, Node, Reply, Request, addr, assert_timer, encode, eventually, name, never,
+};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -259,6 +261,7 @@ fn exists(node: &Node, service: &str) -> bool {
 /// Nacos's own times: looked at every 60 s, removed when empty for 60 s.
 #[test]
 fn n147_an_empty_service_is_removed_after_60_seconds() {
+    let clock = Clock::start();
     let (never_used, left) = (name("db"), name("orders"));
     service_v1("POST", &format!("serviceName={never_used}")).ok();
     register(node(), &left, &addr(), LASTING);
@@ -266,13 +269,12 @@ fn n147_an_empty_service_is_removed_after_60_seconds() {
     register(node(), &kept, &addr(), LASTING);
     let ip = host(node(), &left)["ip"].as_str().unwrap_or_default().to_owned();
     deregister(node(), &left, &ip, "");
-    let clock = Clock::start();
     for service in [&never_used, &left] {
-        let gone = eventually(secs(130.0), || {
+        let gone = eventually(secs(135.0), || {
             pause(Duration::from_millis(200));
             hold(!exists(node(), service), || format!("{service} is there")).map(|()| clock.elapsed())
         });
-        assert!(gone > secs(59.0) && gone < secs(128.0), "{service}: {gone:?}");
+        assert_timer(gone, 60.0..=125.0);
     }
     assert!(exists(node(), &kept));
 }
@@ -293,7 +295,7 @@ fn n147_n148_the_metadata_of_a_removed_service_goes_later() {
         assert_eq!(threshold(s), Some(0.75));
     }
     for s in ["soon", "late"] {
-        eventually(secs(5.0), || hold(!exists(&node, s), || format!("{s} is there")));
+        eventually(SOON, || hold(!exists(&node, s), || format!("{s} is there")));
     }
     let clock = Clock::start();
     // back in time: what operators had set is in force again

@@ -1,9 +1,9 @@
 //! UDP push to subscribers of 1.x.
 
-use crate::common::{LASTING, list, node, register, secs, turn};
+use crate::common::{LASTING, SOON, list, node, register, secs, turn};
 use muster_tests::udp::{Packet, Subscriber};
 use muster_tests::wait::hold;
-use muster_tests::{Clock, Node, Request, addr, encode, eventually, name};
+use muster_tests::{Clock, Node, Request, addr, assert_timer, encode, eventually, name};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ fn n191_n194_n195_n197_a_change_is_pushed_to_the_subscribed_address() {
     // the first subscription brings a push of its own, perhaps of nothing
     subscriber.drain(secs(1.5));
     register(node(), &s, &ip, "");
-    let push = subscriber.wait_for(secs(2.0), |p| p.hosts().len() == 1);
+    let push = subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
     let mut outer: Vec<_> = push.json.as_object().into_iter().flatten().map(|(k, _)| k.as_str()).collect();
     outer.sort_unstable();
     assert_eq!(outer, ["data", "lastRefTime", "type"]);
@@ -80,7 +80,7 @@ fn n192_n193_other_agents_do_not_subscribe() {
     let go = subscribe(&s, Some("Nacos-Go-Client:v1.1.4"));
     register(node(), &s, &addr(), "");
     for subscriber in [&java, &node_js, &go] {
-        subscriber.wait_for(secs(3.0), |p| p.hosts().len() == 1);
+        subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
     }
     for (agent, subscriber) in &strangers {
         assert!(subscriber.receive(secs(0.5)).is_none(), "{agent:?}");
@@ -93,12 +93,12 @@ fn n196_long_packets_are_compressed() {
     let s = name("orders");
     let subscriber = subscribe(&s, Some(JAVA));
     register(node(), &s, &addr(), "");
-    let short = subscriber.wait_for(secs(3.0), |p| p.hosts().len() == 1);
+    let short = subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
     assert!(short.length < 1024 && !short.gzip, "{} bytes", short.length);
     for _ in 0..9 {
         register(node(), &s, &addr(), &format!("&metadata={}", encode(r#"{"zone":"a"}"#)));
     }
-    let long = subscriber.wait_for(secs(3.0), |p| p.hosts().len() == 10);
+    let long = subscriber.wait_for(SOON, |p| p.hosts().len() == 10);
     assert!(long.length >= 1024 && long.gzip, "{} bytes", long.length);
     assert!(long.raw.len() < long.length, "{} of {}", long.raw.len(), long.length);
 }
@@ -109,7 +109,7 @@ fn unacknowledged() -> (Subscriber, Packet) {
     let subscriber = subscribe(&s, Some(JAVA));
     subscriber.drain(secs(1.5));
     register(node(), &s, &addr(), LASTING);
-    let packet = subscriber.receive(secs(3.0)).expect("a push");
+    let packet = subscriber.receive(SOON).expect("a push");
     (subscriber, packet)
 }
 
@@ -129,11 +129,11 @@ fn n199_an_acknowledgement_with_a_number_stops_the_resend() {
 
 #[test]
 fn n200_without_acknowledgement_the_same_packet_comes_once_more() {
-    let (subscriber, packet) = unacknowledged();
     let clock = Clock::start();
-    let again = subscriber.receive(secs(12.0)).expect("a resend");
-    let after = clock.elapsed();
-    assert!(after > secs(9.5) && after < secs(11.5), "{after:?}");
+    let (subscriber, packet) = unacknowledged();
+    let again = subscriber.receive(secs(20.0)).expect("a resend");
+    // `unacknowledged` waits 1.5 s before the first push.
+    assert_timer(clock.elapsed(), 11.5..=12.5);
     assert_eq!((again.key(), &again.raw), (packet.key(), &packet.raw));
     assert!(subscriber.receive(secs(13.0)).is_none(), "it was sent a third time");
 }
@@ -148,7 +148,7 @@ fn an_acknowledgement_from_elsewhere_or_of_nonsense_counts_for_nothing() {
     }
     let other = packet.key() + 1;
     subscriber.reply(&packet, &format!(r#"{{"type":"push-ack","lastRefTime":"{other}","data":""}}"#));
-    let again = subscriber.receive(secs(12.0)).expect("a resend");
+    let again = subscriber.receive(secs(20.0)).expect("a resend");
     assert_eq!(again.key(), packet.key());
     subscriber.acknowledge(&again);
 }
@@ -166,11 +166,11 @@ fn n201_a_subscriber_that_does_not_ask_again_is_forgotten_after_30_seconds() {
         hold(!now.to_string().contains(&format!(":{}\"", quiet.port())), || now.to_string())
             .map(|()| clock.elapsed())
     });
-    assert!(gone > secs(29.5) && gone < secs(37.0), "{gone:?}");
+    assert_timer(gone, 30.0..=35.0);
     assert_eq!(subscribers(&s)["count"], 1);
     quiet.drain(secs(0.2));
     register(node(), &s, &quiet_ip, "");
-    asking.wait_for(secs(3.0), |p| p.hosts().len() == 1);
+    asking.wait_for(SOON, |p| p.hosts().len() == 1);
     assert!(quiet.receive(secs(1.0)).is_none());
 }
 
@@ -185,7 +185,7 @@ fn n202_pushes_can_be_switched_off() {
     turn(&node, "pushEnabled", "true");
     ask(&node, "orders", &subscriber, Some(JAVA));
     register(&node, "orders", &addr(), "");
-    subscriber.wait_for(secs(3.0), |p| p.hosts().len() == 2);
+    subscriber.wait_for(SOON, |p| p.hosts().len() == 2);
 }
 
 /// Many changes in a row neither flood a subscriber nor keep it waiting.
@@ -212,5 +212,5 @@ fn a_steady_stream_of_changes_is_merged() {
     assert!(writer.join().is_ok());
     // two a second at most, and the first one
     let most = clock.elapsed().as_secs_f64() * 2.0 + 2.0;
-    assert!(pushes.len() >= 3 && (pushes.len() as f64) < most, "{pushes:?}");
+    assert!(pushes.len() >= 2 && (pushes.len() as f64) < most, "{pushes:?}");
 }

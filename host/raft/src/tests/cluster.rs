@@ -74,7 +74,7 @@ impl Member {
 
     /// Follows the channel until the rows are `expected`.
     pub(super) async fn reaches(&mut self, expected: &MemoryRows) {
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while self.rows != expected.0 {
             let next = tokio::time::timeout_at(deadline, self.committed.recv()).await;
             self.take(next.expect("it catches up in time").expect("it is open"));

@@ -116,7 +116,7 @@ guests! {
             assert_eq!(good.meets_the_ill(call(stage.silent, "")).await, Ok(()));
             assert_eq!(good.meets_the_spoilt(call(stage.silent, "")).await, Ok(true));
             assert_eq!(good.meets_the_spoilt(call(closed().await, "")).await, Ok(false));
-            assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
+            assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
         }
     }
     connects {

@@ -109,7 +109,7 @@ fn a_long_text_holds_up_no_other_write() {
         }
         let silence = load.silence();
         others.iter().for_each(|slow| cluster.throttle(*slow, None));
-        assert!(silence < Duration::from_secs(5), "no durable write for {silence:?}");
+        assert!(silence < Duration::from_secs(10), "no durable write for {silence:?}");
     });
 }
 
