@@ -2,7 +2,7 @@
 //! neither the generator nor a registry to build the SDK.
 //!
 //! After a change to `wit/` or another version of wit-bindgen:
-//! `cargo test --release --workspace --test bindings -- --ignored`.
+//! `cargo test -p muster-plugins-bundle --test bindings -- --ignored`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

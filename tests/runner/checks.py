@@ -1,0 +1,123 @@
+"""Static checks. Each function raises `CheckError` when it finds a problem."""
+
+import json
+import re
+from pathlib import Path
+
+from .commands import ROOT, CheckError, output, run, source_files
+
+LINT = ROOT / "tests" / "lint"
+
+
+def rustfmt() -> None:
+    run("cargo", "fmt", "--all", "--check")
+
+
+def clippy() -> None:
+    run("cargo", "clippy", "--quiet", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings")
+
+
+def rustdoc() -> None:
+    flags = {"RUSTDOCFLAGS": "-D warnings"}
+    run("cargo", "doc", "--quiet", "--workspace", "--no-deps", "--lib", "--locked", env=flags)
+
+
+def core_without_io() -> None:
+    """Checks that host/core compiles for a target without files, sockets and clocks."""
+    run("cargo", "check", "--quiet", "--locked", "--package", "muster-core", "--target", "wasm32-unknown-unknown")
+
+
+def frozen_interfaces() -> None:
+    """Checks that released WIT folders are unchanged (wit/README.md)."""
+    run("sha256sum", "--check", "--strict", "--quiet", "wit/frozen.sha256")
+    listed = {line.split()[1] for line in (ROOT / "wit/frozen.sha256").read_text().splitlines()}
+    unlisted = [name for name in source_files() if name.startswith("wit/since_") and name not in listed]
+    if unlisted:
+        raise CheckError(f"not in wit/frozen.sha256: {', '.join(unlisted)}")
+
+
+def unified_features() -> None:
+    """Checks that building one package enables the same third-party features as building the workspace."""
+
+    def features(*selection: str) -> set[str]:
+        lines = output("cargo", "tree", "--locked", "--prefix=none", "--format={p} [{f}]", *selection).splitlines()
+        return {line.removesuffix(" (*)") for line in lines if line and not line.startswith("muster")}
+
+    workspace = features("--workspace")
+    metadata = json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))
+    selections = [["--package", package["name"]] for package in metadata["packages"]] + [["--edges=no-dev"]]
+    rebuilt = {line.split()[0] for selection in selections for line in features(*selection) - workspace}
+    if rebuilt:
+        wanted = "\n".join(sorted(line for line in workspace if line.split()[0] in rebuilt))
+        raise CheckError(f"enable these in host/features/Cargo.toml, and make it a dev-dependency of new crates:\n{wanted}")
+
+
+def module_cycles() -> None:
+    run("tests/modules")
+
+
+def statements() -> None:
+    print(output("tests/statements", "--check").splitlines()[-1], flush=True)
+
+
+def dependencies() -> None:
+    node = "--manifest-path=host/cli/Cargo.toml"
+    run("cargo-deny", "--locked", node, "check", "--config", LINT / "deny.toml", "licenses", "bans", "sources")
+
+
+def new_files(suffixes: tuple[str, ...], interpreter: str | None = None) -> list[str]:
+    """Returns the files of a language, by suffix or `#!` line, except those in tests/lint/exempt.txt."""
+
+    def is_script(name: str) -> bool:
+        with (ROOT / name).open("rb") as file:
+            return bool(re.match(rf"#!.*\b({interpreter})\b", file.readline(100).decode(errors="replace")))
+
+    exempt = (LINT / "exempt.txt").read_text().splitlines()
+    names = (name for name in source_files() if name not in exempt)
+    return [name for name in names if name.endswith(suffixes) or (interpreter and is_script(name))]
+
+
+def is_test(name: str) -> bool:
+    """Returns whether a file is a test, which is linted but needs no type annotations."""
+    return bool(re.search(r"^test_|[._](test|spec)\.", Path(name).name))
+
+
+def python() -> None:
+    files = new_files((".py",), "python3?")
+    run("ruff", "check", "--config", LINT / "ruff.toml", *files)
+    run("ruff", "format", "--check", "--config", LINT / "ruff.toml", *files)
+    sources = [name for name in files if not is_test(name)]
+    run("mypy", "--strict", "--scripts-are-modules", "--cache-dir=/dev/null", *sources)
+
+
+def shell() -> None:
+    run("shellcheck", *new_files((".sh",), "sh|bash"))
+
+
+def typescript() -> None:
+    """Lints TypeScript files, and type-checks the sources: by their tsconfig.json, or on their own."""
+    files = new_files((".ts", ".tsx", ".mts"))
+    if not files:
+        print("no TypeScript files", flush=True)
+        return
+    run("tests/install", "typescript")
+    tools = LINT / "node_modules" / ".bin"
+    run(tools / "eslint", "--max-warnings=0", "--config", LINT / "eslint.config.mjs", *files)
+    projects = [Path(name).parent for name in source_files() if Path(name).name == "tsconfig.json"]
+    for project in projects:
+        if (ROOT / project / "package-lock.json").exists():
+            run("npm", "ci", "--no-audit", "--no-fund", "--silent", cwd=ROOT / project)
+        run(tools / "tsc", "--noEmit", "--strict", "--project", project)
+    others = [name for name in files if not is_test(name) and not set(Path(name).parents) & set(projects)]
+    if others:
+        run(tools / "tsc", "--noEmit", "--strict", "--target", "esnext", "--module", "nodenext", *others)
+
+
+def alert_rules() -> None:
+    run("promtool", "test", "rules", "examples/prometheus/alerts.test.yml")
+
+
+def links() -> None:
+    """Checks links between files, with their anchors. Templates link to files of the projects made from them."""
+    pages = [name for name in source_files() if name.endswith(".md") and not name.startswith("sdk/templates/")]
+    run("lychee", "--offline", "--include-fragments", "--no-progress", *pages)

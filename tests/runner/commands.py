@@ -1,0 +1,36 @@
+"""Paths of the checkout, and running commands in it."""
+
+import os
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+MUSTER = TARGET / "debug" / "muster"
+ENVIRONMENT = {**os.environ, "PATH": f"{TARGET / 'tools' / 'bin'}:{os.environ['PATH']}:/usr/sbin"}
+
+
+class CheckError(Exception):
+    """A command or check failed; the message says which and why."""
+
+
+def run(*command: str | Path, env: Mapping[str, str] | None = None, cwd: Path = ROOT) -> None:
+    """Runs a command with its output passed through. Raises `CheckError` unless it succeeds."""
+    status = subprocess.run(command, cwd=cwd, env={**ENVIRONMENT, **(env or {})}, check=False).returncode
+    if status != 0:
+        raise CheckError(f"`{' '.join(map(str, command))}` exited with {status}")
+
+
+def output(*command: str | Path, cwd: Path = ROOT) -> str:
+    """Returns the standard output of a command. Raises `CheckError` unless it succeeds."""
+    done = subprocess.run(command, cwd=cwd, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode != 0:
+        raise CheckError(f"`{' '.join(map(str, command))}` exited with {done.returncode}")
+    return done.stdout
+
+
+def source_files() -> list[str]:
+    """Returns the files of the checkout that git tracks or would add."""
+    names = output("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
+    return [name for name in names if (ROOT / name).is_file()]

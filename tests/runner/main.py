@@ -1,0 +1,106 @@
+"""Command line of the test runner."""
+
+import argparse
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from . import programs, suites
+from .commands import CheckError, run
+from .programs import Program, Totals
+from .suites import Step, Suite
+
+DESCRIPTION = """\
+Installs what the chosen suites need, builds, and runs them. Each test runs once: nothing is retried.
+
+  tests/run             the default suites
+  tests/run extended    the extended suites
+  tests/run SUITE...    only these"""
+
+
+def main() -> int:
+    chosen = parse_arguments()
+    began = time.monotonic()
+    totals, failed = Totals(), []
+    try:
+        announce("install", began)
+        run("tests/install", "base", *dict.fromkeys(tool for suite in chosen for tool in suite.tools))
+        built: list[Program] = []
+        if any(suite.needs_build for suite in chosen):
+            announce("build", began)
+            built = programs.build()
+            programs.require_matches(built, suites.all_patterns())
+        for suite in chosen:
+            announce(suite.name, began)
+            result = run_suite(suite, built)
+            totals.add(result)
+            failed += [suite.name] if result.failed else []
+    except CheckError as error:
+        print(f"FAILED {error}", flush=True)
+        totals.failed += 1
+    announce(f"FAILED: tests/run {' '.join(failed)}" if failed else "finished", began)
+    print(totals)
+    return 1 if totals.failed else 0
+
+
+def parse_arguments() -> list[Suite]:
+    tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.ON_REQUEST}
+    listing = "\n\n".join(
+        f"{tier} suites:\n" + "\n".join(f"  {suite.name:12}{suite.summary}" for suite in members)
+        for tier, members in tiers.items()
+    )
+    parser = argparse.ArgumentParser(
+        prog="tests/run", description=DESCRIPTION, epilog=listing, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite, `default` or `extended`")
+    known = {suite.name: [suite] for members in tiers.values() for suite in members}
+    known |= {"default": suites.DEFAULT, "extended": suites.EXTENDED}
+    names = parser.parse_args().names or ["default"]
+    for name in names:
+        if name not in known:
+            parser.error(f"unknown suite {name!r}; choose from {', '.join(known)}")
+    return list(dict.fromkeys(suite for name in names for suite in known[name]))
+
+
+def announce(title: str, began: float) -> None:
+    minutes, seconds = divmod(int(time.monotonic() - began), 60)
+    print(f"\n==> [{minutes:2}:{seconds:02}] {title}", flush=True)
+
+
+def run_suite(suite: Suite, built: Sequence[Program]) -> Totals:
+    totals = Totals()
+    for step in suite.before:
+        totals.add(run_step(step))
+    selected = {program: suites.select(suite, program) for program in built}
+
+    def run_programs(exclusive: bool, lane: Sequence[Program]) -> Totals:
+        result = Totals()
+        for program in lane:
+            heavy = program.matching(suites.CPU_HEAVY)
+            tests = [test for test in selected[program] if (test in heavy) == exclusive]
+            threads = suites.HEAVY_THREADS if exclusive else suites.THREADS.get(program.name, suites.DEFAULT_THREADS)
+            label = f"{suite.name} {program.name}{' (heavy)' if exclusive else ''}"
+            if tests:
+                result.add(programs.run_tests(program, tests, threads, label))
+        return result
+
+    lanes = [[program] for program in built] if suite.is_concurrent else [list(built)]
+    with ThreadPoolExecutor(len(lanes) or 1) as pool:
+        for result in pool.map(lambda lane: run_programs(False, lane), lanes):
+            totals.add(result)
+    totals.add(run_programs(True, built))
+    for step in suite.after:
+        totals.add(run_step(step))
+    return totals
+
+
+def run_step(step: Step) -> Totals:
+    began = time.monotonic()
+    try:
+        totals = step()
+    except CheckError as error:
+        print(f"FAILED {step.__name__}: {error}", flush=True)
+        return Totals(failed=1)
+    if totals is None:
+        print(f"ok     {step.__name__} ({time.monotonic() - began:.0f} s)", flush=True)
+    return totals or Totals(passed=1)

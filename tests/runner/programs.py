@@ -1,0 +1,127 @@
+"""Builds the workspace's test programs, lists their tests, and runs a selection of them once."""
+
+import json
+import re
+import subprocess
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from .commands import ENVIRONMENT, ROOT, TARGET, CheckError, output
+
+LOGS = TARGET / "test-logs"
+# A program that takes longer than this hangs.
+TIMEOUT_SECONDS = 20 * 60
+RESULT = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Program:
+    """A test executable."""
+
+    # `conformance` for tests/tests/conformance; `muster-raft/lib` or `muster-raft/kill` in other packages
+    name: str
+    executable: Path
+    directory: Path
+    tests: tuple[str, ...]
+
+    def matching(self, patterns: Sequence[str]) -> list[str]:
+        """Returns the tests whose `PROGRAM::TEST` matches one of the shell patterns."""
+        return [test for test in self.tests if any(fnmatchcase(f"{self.name}::{test}", p) for p in patterns)]
+
+
+@dataclass
+class Totals:
+    """Counts of tests and checks."""
+
+    passed: int = 0
+    failed: int = 0
+    skipped: int = 0
+
+    def add(self, other: "Totals") -> None:
+        self.passed += other.passed
+        self.failed += other.failed
+        self.skipped += other.skipped
+
+    def __str__(self) -> str:
+        return f"{self.passed} passed, {self.failed} failed" + (f", {self.skipped} skipped" if self.skipped else "")
+
+
+def build() -> list[Program]:
+    """Builds the node and all test programs."""
+    output("cargo", "build", "--locked")
+    messages = output("cargo", "test", "--workspace", "--locked", "--no-run", "--message-format=json-render-diagnostics")
+    metadata = json.loads(output("cargo", "metadata", "--no-deps", "--format-version=1"))
+    packages = {package["id"]: package["name"] for package in metadata["packages"]}
+    programs = []
+    for message in map(json.loads, messages.splitlines()):
+        if not (message.get("executable") and message["profile"]["test"]):
+            continue
+        package, target = packages[message["package_id"]], message["target"]
+        name = target["name"] if target["kind"] == ["test"] else "lib"
+        if package != "muster-tests" or name == "lib":
+            name = f"{package}/{name}"
+        executable, directory = Path(message["executable"]), Path(message["manifest_path"]).parent
+        programs.append(Program(name, executable, directory, list_tests(executable, directory)))
+    return sorted(programs, key=lambda program: program.name)
+
+
+def list_tests(executable: Path, directory: Path) -> tuple[str, ...]:
+    lines = output(executable, "--list", "--format=terse", cwd=directory).splitlines()
+    return tuple(line.removesuffix(": test") for line in lines if line.endswith(": test"))
+
+
+def run_tests(program: Program, tests: Sequence[str], threads: int, label: str) -> Totals:
+    """Runs each of `tests` once, and prints one line; after a failure, also the output of the failed tests."""
+    command = [str(program.executable), f"--test-threads={threads}", "--exact", *tests]
+    return run_logged(command, program.directory, label, expected=len(tests))
+
+
+def run_doc_tests() -> Totals:
+    return run_logged(["cargo", "test", "--workspace", "--locked", "--doc"], ROOT, "doc-tests", expected=None)
+
+
+def run_logged(command: Sequence[str], directory: Path, label: str, expected: int | None) -> Totals:
+    """Runs a command that prints libtest's summary. A crash, or a test without a result, counts as a failure."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    log = LOGS / f"{re.sub('[^a-zA-Z0-9_-]+', '.', label)}.log"
+    began = time.monotonic()
+    with log.open("w") as file:
+        try:
+            status = subprocess.run(
+                command,
+                cwd=directory,
+                env={**ENVIRONMENT, "CARGO_MANIFEST_DIR": str(directory)},
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=subprocess.STDOUT,
+                timeout=TIMEOUT_SECONDS,
+                check=False,
+            ).returncode
+        except subprocess.TimeoutExpired:
+            file.write(f"\nkilled after {TIMEOUT_SECONDS} s\n")
+            status = -1
+    text = log.read_text(errors="replace")
+    results = RESULT.findall(text)
+    totals = Totals()
+    # Failed tests may quote the summaries of programs that they ran; a program's own comes last.
+    for counts in results if expected is None else results[-1:]:
+        totals.add(Totals(*map(int, counts)))
+    is_complete = expected in (None, totals.passed + totals.failed + totals.skipped)
+    if status != 0 or not is_complete:
+        totals.failed = max(totals.failed, 1)
+    report = f"{'FAILED' if totals.failed else 'ok':6} {label}: {totals} ({time.monotonic() - began:.0f} s)"
+    if totals.failed:
+        details = [line for line in text.splitlines() if not line.endswith(" ... ok")]
+        report = "\n".join([*details, f"exit status {status}; full output in {log}", report])
+    print(report, flush=True)
+    return totals
+
+
+def require_matches(programs: Sequence[Program], patterns: Sequence[str]) -> None:
+    """Raises `CheckError` for a pattern that names no test, so that a renamed test cannot change its suite unnoticed."""
+    for pattern in patterns:
+        if not any(program.matching([pattern]) for program in programs):
+            raise CheckError(f"tests/runner/suites.py: no test matches {pattern}")

@@ -1,0 +1,157 @@
+"""Which tests and checks belong to which suite, and how many tests of a program run at once.
+
+Tests are named by shell patterns over `PROGRAM::TEST`. A test that no extended suite names is in the default tier, so none
+can be left out.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from . import checks, programs, scenarios
+from .programs import Program, Totals
+
+Step = Callable[[], Totals | None]
+
+
+@dataclass(frozen=True)
+class Suite:
+    """Tests and checks that can be run by one name."""
+
+    name: str
+    summary: str
+    # arguments of tests/install
+    tools: tuple[str, ...] = ()
+    tests: tuple[str, ...] = ()
+    # like `tests`, without those that an extended suite names
+    remaining_tests: tuple[str, ...] = ()
+    before: tuple[Step, ...] = ()
+    after: tuple[Step, ...] = ()
+    needs_build: bool = True
+    # whether its programs mostly wait, and so run at the same time
+    is_concurrent: bool = False
+
+
+SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
+SDK_MODULES = (*(sdk.replace("-", "_") for sdk in SDKS), "fuzzy", "grpc_health", "login", "redo", "tls")
+# Scenarios that need neither other SDKs nor Nacos's default timers.
+QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
+
+DEFAULT = [
+    Suite(
+        "lint",
+        "rustfmt, clippy, rustdoc, frozen interfaces, module cycles, coverage of Nacos's behaviour",
+        before=(
+            checks.rustfmt,
+            checks.clippy,
+            checks.rustdoc,
+            checks.core_without_io,
+            checks.frozen_interfaces,
+            checks.unified_features,
+            checks.module_cycles,
+            checks.statements,
+        ),
+        needs_build=False,
+    ),
+    Suite(
+        "unit",
+        "each crate's tests: properties, simulations, kills of the store, plugins in the real host, fuzz targets",
+        tools=("mariadb",),
+        remaining_tests=("muster*",),
+        after=(programs.run_doc_tests,),
+    ),
+    Suite(
+        "node",
+        "the real binary: conformance, clusters, command line, kills, MariaDB, the README, two SDKs, three drills",
+        tools=("mariadb", "python-http", "python-3"),
+        tests=(
+            *(f"clients::{sdk}::{scenario}" for sdk in ("python_http", "python_3") for scenario in QUICK_SCENARIOS),
+            "clients::drills::the_leader_is_killed",
+            "clients::drills::folders::a_copy_of_the_leader_is_started_beside_it",
+            "clients::drills::folders::the_disk_of_the_leader_is_full",
+        ),
+        remaining_tests=("*",),
+    ),
+]
+
+EXTENDED = [
+    Suite(
+        "checks",
+        "licences and sources of crates; Python, shell and TypeScript linters; alert rules; links in the docs",
+        tools=("linters",),
+        before=(checks.dependencies, checks.python, checks.shell, checks.typescript, checks.alert_rules, checks.links),
+        needs_build=False,
+    ),
+    Suite(
+        "realtime",
+        "Nacos's default timers, of up to three minutes, in real time",
+        tests=("conformance::beats::n107_*",),
+        is_concurrent=True,
+    ),
+    Suite(
+        "sdks",
+        "nine unmodified SDKs in five languages, and the compatibility matrix",
+        tools=SDKS,
+        tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
+        before=(scenarios.clear_sdk_results,),
+        after=(scenarios.compatibility_matrix,),
+    ),
+    Suite(
+        "spring",
+        "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
+        tools=("spring-cloud",),
+        tests=("spring_cloud::*",),
+    ),
+    Suite("dubbo", "Dubbo 3 providers and consumers", tools=("dubbo",), tests=("dubbo::*",)),
+    Suite("languages", "plugins in Rust, C, Go, JavaScript and Python", tools=("toolchains",), tests=("probes::*",)),
+    Suite(
+        "authoring",
+        "the plugin tutorial and templates; shipping plugins through a real OCI registry",
+        tools=("oci-registry",),
+        tests=("tutorial::*", "cli::ship::*"),
+    ),
+    Suite(
+        "drills",
+        "clusters under load while members are killed, cut off, replaced and added",
+        tools=("java-2", "java-3", "go-grpc", "python-http", "python-3"),
+        tests=("clients::drills::*",),
+        after=(scenarios.drill_table,),
+    ),
+    Suite("bench", "the benchmarks' short form, which shows that they run", after=(scenarios.short_benchmarks,)),
+]
+
+ON_REQUEST = [
+    Suite(
+        "upgrade",
+        f"a rolling upgrade under load from {scenarios.LAST_RELEASE}, which it builds first",
+        tools=("java-3", "go-grpc"),
+        after=(scenarios.rolling_upgrade,),
+    ),
+]
+
+# Tests that mostly wait run many at a time.
+THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4}
+DEFAULT_THREADS = 2
+
+# Tests that keep a core busy run after the others of their suite, so that they do not delay timers that those observe.
+CPU_HEAVY = (
+    "clients::drills::*",
+    "conformance::*::whoever_guesses_has_to_wait",
+    "conformance::*::*ten_mebibytes_fit*",
+    "conformance::*::a_service_that_breaks_both_versions*",
+    "conformance::*::a_subscriber_that_does_not_read*",
+    "conformance::config_long::*",
+)
+HEAVY_THREADS = 2
+
+
+def select(suite: Suite, program: Program) -> list[str]:
+    """Returns the tests of `program` that `suite` runs."""
+    # Earlier default suites take their share of the remaining tests first.
+    earlier = DEFAULT[: DEFAULT.index(suite)] if suite in DEFAULT else []
+    taken = [p for other in EXTENDED for p in other.tests] + [p for other in earlier for p in other.remaining_tests]
+    remaining = set(program.matching(suite.remaining_tests)) - set(program.matching(taken))
+    return sorted(remaining | set(program.matching(suite.tests)))
+
+
+def all_patterns() -> list[str]:
+    return [*CPU_HEAVY, *(pattern for suite in DEFAULT + EXTENDED for pattern in suite.tests)]
