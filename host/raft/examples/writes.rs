@@ -6,7 +6,7 @@
 #[path = "../tests/support/mod.rs"]
 mod support;
 
-use muster_raft::{RaftOptions, Store};
+use muster_raft::Store;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -82,12 +82,10 @@ async fn open(directory: &Path, instances: u32) -> anyhow::Result<()> {
     let killed = directory.join("killed.redb");
     std::fs::copy(&path, &killed)?;
     store.shutdown().await?;
-    for (how, path, verify) in
-        [("closed", &path, true), ("closed, unverified", &path, false), ("killed", &killed, true)]
-    {
+    for (how, path) in [("closed", &path), ("killed", &killed)] {
         let start = Instant::now();
         let (sender, _committed) = mpsc::channel(1);
-        let (store, rows) = Store::open(RaftOptions { verify, ..options(path) }, sender).await?;
+        let (store, rows) = Store::open(options(path), sender).await?;
         let rows = rows.all().await?;
         let size = std::fs::metadata(path)?.len() >> 20;
         println!("{} rows, {size} MiB, {how}: opened in {:.1?}", rows.len(), start.elapsed());

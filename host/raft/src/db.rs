@@ -8,10 +8,9 @@
 
 mod settle;
 
-use crate::check::Check;
 use crate::copies::Copies;
 pub(crate) use crate::db_error::{DbError, TxnError};
-use crate::error::OpenError;
+use crate::error::{OpenError, guarded};
 use crate::file::{DataFile, empty_unfinished};
 use crate::late::Late;
 use crate::room::{Room, folder};
@@ -23,7 +22,7 @@ use redb::{
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// Bytes of the file kept in memory, each of which takes nearly two there. Rows are read from it when they change and at a
@@ -31,22 +30,11 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 /// larger one redb writes each page twice. That is enough for most of what [`late`](crate::late) lets wait.
 const CACHE: usize = 16 << 20;
 
-/// Bytes of a file whose checksums are checked within about 50 ms.
-const SMALL: u64 = 16 << 20;
+/// Size above which verifying a file takes long enough (about 50 ms) to log its progress.
+const LOG_PROGRESS_ABOVE: u64 = 16 << 20;
 
 /// Ids that are drawn are below this, so that every reader of JSON keeps all their digits.
 const NODE_IDS: u64 = 1 << 53;
-
-/// When the checksums of a file are checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verify {
-    /// before it is used
-    First,
-    /// before it is used where that takes no time, else beside it; what a crash left is always looked through first
-    Soon,
-    /// each when it is read, or not
-    Never,
-}
 
 /// The open file, shared by the log, the rows and the snapshots.
 #[derive(Debug)]
@@ -57,8 +45,6 @@ pub(crate) struct Db {
     file: Mutex<Option<FileId>>,
     /// none once closed
     database: RwLock<Option<Database>>,
-    /// of the checksums, as they were when it was opened
-    check: Mutex<Check>,
     /// commands in quarantine, as they were last counted
     quarantined: AtomicU64,
     /// what rows of the file are about to become
@@ -67,10 +53,10 @@ pub(crate) struct Db {
 
 impl Db {
     /// Opens the file at `path`, or creates it. Answers whose file it is: that of `node`, or, where none is named,
-    /// that of whoever wrote it.
-    pub(crate) fn open(path: &Path, node: Option<u64>, verify: Verify) -> Result<(Self, u64), OpenError> {
+    /// that of whoever wrote it. All page checksums are verified before anything is read or written.
+    pub(crate) fn open(path: &Path, node: Option<u64>) -> Result<(Self, u64), OpenError> {
         empty_unfinished(path).map_err(|source| OpenError::Io { path: path.to_owned(), source })?;
-        let (database, check) = open_database(path, verify)?;
+        let database = open_database(path)?;
         // of an old file, too: who made it may have been killed just before this
         sync_directory(path)?;
         let db = Self {
@@ -78,7 +64,6 @@ impl Db {
             copies: Copies::beside(path),
             file: Mutex::new(FileId::of(path).ok()),
             database: RwLock::new(Some(database)),
-            check: Mutex::new(check),
             quarantined: AtomicU64::new(0),
             late: Late::within(Room::of(path).map_or(0, Room::reserve)),
         };
@@ -98,33 +83,10 @@ impl Db {
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         // first: it holds the lock of the file
         drop(database.take());
-        let (opened, check) = open_database(&self.path, Verify::First)?;
-        *database = Some(opened);
+        *database = Some(open_database(&self.path)?);
         drop(database);
-        *self.check.lock().unwrap_or_else(PoisonError::into_inner) = check;
         *self.file.lock().unwrap_or_else(PoisonError::into_inner) = FileId::of(&self.path).ok();
         Ok(())
-    }
-
-    /// The check of its checksums.
-    pub(crate) fn check(&self) -> Check {
-        self.check.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Waits until all checksums are checked: what is copied from a damaged file is damaged, and has new ones.
-    pub(crate) fn sound(&self) -> Result<(), DbError> {
-        let damage = self.check().wait();
-        damage.map_or(Ok(()), |reason| {
-            Err(DbError::Damaged { path: self.path_text(), reason: reason.to_string() })
-        })
-    }
-
-    /// Why the file cannot be read after all: where it is damaged, that is no other mistake. Waits for the checksums.
-    pub(crate) fn blamed(&self, error: OpenError) -> OpenError {
-        match self.check().wait() {
-            Some(reason) => OpenError::Corrupt { path: self.path.clone(), reason: reason.to_string() },
-            None => error,
-        }
     }
 
     /// Whether the file is still the one that is found under its name. What is written to one that was deleted is lost
@@ -150,7 +112,6 @@ impl Db {
             copies: Copies::beside(path),
             file: Mutex::new(None),
             database: RwLock::new(Some(database)),
-            check: Mutex::new(Check::done()),
             quarantined: AtomicU64::new(0),
             late: Late::within(0),
         };
@@ -312,26 +273,23 @@ impl FileId {
     }
 }
 
-fn open_database(path: &Path, verify: Verify) -> Result<(Database, Check), OpenError> {
+/// Opens the file and verifies the checksums of all its pages.
+fn open_database(path: &Path) -> Result<Database, OpenError> {
     let refused = |error| OpenError::from_redb(path, error);
-    let (file, original) = DataFile::open(path).map_err(refused)?;
-    let beside = verify == Verify::Soon && original.len() > SMALL;
-    if !beside {
-        original.release();
-    }
-    let repaired = Arc::new(AtomicBool::new(false));
-    let repairs = repaired.clone();
+    let file = DataFile::open(path).map_err(refused)?;
+    let bytes = std::fs::metadata(path).map_or(0, |file| file.len());
+    let is_large = bytes > LOG_PROGRESS_ABOVE;
     let mut builder = Database::builder();
-    builder
-        .set_cache_size(CACHE)
-        .set_check_integrity_on_open(!beside && verify != Verify::Never)
-        .set_repair_callback(move |_| repairs.store(true, Ordering::Relaxed));
-    let database = builder.create_with_backend(file).map_err(refused)?;
-    if beside && !repaired.load(Ordering::Relaxed) {
-        return Ok((database, Check::of(path, original)));
+    builder.set_cache_size(CACHE).set_check_integrity_on_open(true).set_repair_callback(move |session| {
+        if is_large {
+            tracing::info!(bytes, percent = (session.progress() * 100.0).round(), "verifying the data file");
+        }
+    });
+    let database = guarded(path, || builder.create_with_backend(file).map_err(refused))?;
+    if is_large {
+        tracing::info!(bytes, "verified the data file");
     }
-    original.release();
-    Ok((database, Check::done()))
+    Ok(database)
 }
 
 /// The state at one moment.

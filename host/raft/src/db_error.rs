@@ -14,8 +14,6 @@ pub(crate) enum DbError {
     Closed { path: String },
     #[error("{path}: work on the file ended early: {reason}")]
     Interrupted { path: String, reason: String },
-    #[error("{path} is damaged: {reason}")]
-    Damaged { path: String, reason: String },
 }
 
 /// A failure inside a transaction, before the name of the file is added.
@@ -42,10 +40,9 @@ impl From<DbError> for OpenError {
         let message = error.to_string();
         match error {
             DbError::Undecodable { .. } => Self::Undecodable { message },
-            DbError::Redb { .. }
-            | DbError::Closed { .. }
-            | DbError::Interrupted { .. }
-            | DbError::Damaged { .. } => Self::Storage { message },
+            DbError::Redb { .. } | DbError::Closed { .. } | DbError::Interrupted { .. } => {
+                Self::Storage { message }
+            }
         }
     }
 }

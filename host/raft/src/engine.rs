@@ -74,7 +74,7 @@ impl Engine {
         let refused = |reason: String| OpenError::Raft { path: path.clone(), reason };
         let config = options.config().validate().map_err(|error| refused(error.to_string()))?;
         let (rows, applying) = StateMachine::new(db.clone(), publisher.clone(), conduct.clone());
-        let log = LogStore::new(db.clone(), rows.applier());
+        let log = LogStore::new(db.clone());
         let panics = PANICS.load(Ordering::Acquire);
         let raft = Raft::new(node, Arc::new(config), network.clone(), log.clone(), rows).await;
         let raft = raft.map_err(|error| refused(error.to_string()))?;

@@ -443,7 +443,6 @@ pub(crate) fn retire(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::db::Verify;
 
     fn claim(life: u64, former: &[u64], last_log: u64) -> Claim {
         let former = former.iter().map(|life| Life(*life)).collect();
@@ -484,7 +483,7 @@ mod tests {
     #[tokio::test]
     async fn a_copy_is_not_taken_in_because_this_node_ends_its_connections() {
         let directory = tempfile::tempdir().unwrap();
-        let db = Arc::new(Db::open(&directory.path().join("muster.redb"), Some(1), Verify::First).unwrap().0);
+        let db = Arc::new(Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0);
         let identity = Identity::begin(db.clone(), 9).await.unwrap();
         let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
         let presence = identity.recognise(&original, &[1, 9], None).await.unwrap();

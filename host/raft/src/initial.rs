@@ -24,11 +24,9 @@ pub struct InitialRows {
 impl InitialRows {
     /// Begins to read them.
     pub(crate) fn read(db: &Arc<Db>, feed: &Feed) -> Result<Self, DbError> {
-        let (view, db, feed) = (db.view()?, db.clone(), feed.clone());
+        let (view, feed) = (db.view()?, feed.clone());
         Ok(Self::from_reader(db.path().to_owned(), move |hand_over| {
-            let read = view.read(|txn| feed.heard(txn, hand_over));
-            db.check().start();
-            read.map_err(|error| db.blamed(error.into()))
+            Ok(view.read(|txn| feed.heard(txn, hand_over))?)
         }))
     }
 

@@ -11,7 +11,6 @@
 //! 2. The proposer takes all that wait (up to 512) as one log entry. openraft 0.9 does one append per write
 //!    and waits for it, so this is where writes come to share an fsync (group commit).
 //! 3. The entry is appended to the log: one transaction, **durable** (fsync). With one voter this commits it.
-//!    Meanwhile another thread works out what it will do, and keeps that to itself (`apply`).
 //! 4. The entry is applied: rows and the id of the last applied entry change together, in memory. What many entries have
 //!    changed is written in one transaction (`late`), **not durable** by itself (no fsync).
 //! 5. The changes are sent to the channel, in log order, waiting for room; then the proposers are answered.
@@ -41,8 +40,7 @@
 //! to end a node whose ephemeral half needs no disk. Meanwhile [`Store::propose`] says what is wrong. Only what opening
 //! does not heal (rows that cannot be decoded, a file that was deleted, a store that breaks again and again) makes
 //! [`Store::failed`] answer, which the node takes as the end. A file that is in use, from a newer version or from another
-//! node is refused by [`Store::open`] with an [`OpenError`] that names it and says what to do, and so is a damaged one. Of a
-//! large file not all checksums are checked by then: damage that is found later ends the store (see `check`).
+//! node is refused by [`Store::open`] with an [`OpenError`] that names it and says what to do, and so is a damaged one.
 //!
 //! Before a disk is full the store takes no more data, so that votes and deletions always have room, and a leader lets a
 //! member with more room lead: see `room` and `conduct`.
@@ -76,7 +74,6 @@ mod apply;
 pub mod backup;
 mod behalf;
 mod candidacy;
-mod check;
 mod conduct;
 mod copies;
 mod db;

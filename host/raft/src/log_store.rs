@@ -4,7 +4,6 @@
 //! fsync. Purging is not: the prefix rule (see [`db`](crate::db)) makes sure that a purged entry is gone only
 //! together with what replaced it.
 
-use crate::apply::Applier;
 use crate::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
 use crate::recent::Recent;
 use crate::records::{EntryRecord, LogIdRecord, VoteRecord};
@@ -41,11 +40,10 @@ pub(crate) struct LogStore {
     /// whether they include the entries that were there before this
     is_measured: Arc<AtomicBool>,
     recent: Arc<Recent>,
-    applier: Applier,
 }
 
 impl LogStore {
-    pub(crate) fn new(db: Arc<Db>, applier: Applier) -> Self {
+    pub(crate) fn new(db: Arc<Db>) -> Self {
         Self {
             db,
             committed: Arc::default(),
@@ -53,15 +51,13 @@ impl LogStore {
             sizes: Arc::default(),
             is_measured: Arc::default(),
             recent: Arc::default(),
-            applier,
         }
     }
 
     /// Finds out, once, how large the log is that the file had. That reads all of it, so it is put off until it has grown by
-    /// [`UNMEASURED`]: it was within its bounds before. And until the checksums were checked: no snapshot is made before.
+    /// [`UNMEASURED`]: it was within its bounds before.
     pub(crate) async fn measure(&self) -> Result<(), DbError> {
-        let is_due = || self.sizes.after(None) >= UNMEASURED && self.db.check().is_sound();
-        if self.is_measured.load(Ordering::Relaxed) || !is_due() {
+        if self.is_measured.load(Ordering::Relaxed) || self.sizes.after(None) < UNMEASURED {
             return Ok(());
         }
         let sizes = blocking(&self.db, |db| {
@@ -176,11 +172,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let (committed, first) = (self.unwritten_commit(), entries.first().cloned());
-        let written = self.write(move |txn| insert(txn, entries, committed));
-        // The disk first: where the two share a core, the other one has it while the disk is waited for.
-        let speculated = async { first.map(|entry| self.applier.speculate(entry)) };
-        let (written, _) = tokio::join!(biased; written, speculated);
+        let committed = self.unwritten_commit();
+        let written = self.write(move |txn| insert(txn, entries, committed)).await;
         let written = written.map_err(|error| StorageIOError::write_logs(any(&error)))?;
         self.sizes.append(written.iter().map(|(entry, bytes)| (entry.log_id.index, *bytes)).collect());
         self.recent.append(written);

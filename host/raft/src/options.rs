@@ -29,9 +29,6 @@ pub struct RaftOptions {
     pub propose_timeout: Duration,
     /// How long [`shutdown`](crate::Store::shutdown) and the start wait. Default: 10 s.
     pub grace: Duration,
-    /// Whether all checksums of the file are checked: those of a small one before it is used, those of a large one beside that,
-    /// which takes about 0.1 s per 100 MB. Without it damage is found when it is read, or not. Default: true.
-    pub verify: bool,
     /// Whether an empty file starts a cluster of one with this node as its voter. A node that joins an
     /// existing cluster must not. Default: true.
     pub bootstrap: bool,
@@ -47,7 +44,6 @@ impl Default for RaftOptions {
             keep_entries: 1_000,
             propose_timeout: Duration::from_secs(10),
             grace: Duration::from_secs(10),
-            verify: true,
             bootstrap: true,
         }
     }

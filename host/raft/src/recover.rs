@@ -58,7 +58,7 @@ pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<Committed>, DbEr
         let portion = db.read(|txn| entries(txn, range, PORTION))?;
         let Some(last) = portion.last().map(|entry| entry.log_id.index) else { break };
         tracing::info!(from = next, to = last, "applying log entries again");
-        committed.extend(apply(db, portion)?.committed);
+        committed.extend(apply(db, portion, &|_| true)?.committed);
         next = last + 1;
     }
     Ok(committed)

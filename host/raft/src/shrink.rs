@@ -23,7 +23,6 @@ impl Db {
         if before < LEAST + TIMES * IN_PAGES * record.bytes {
             return Ok(());
         }
-        self.sound()?;
         self.alone(|database| {
             let txn = database.begin_write()?;
             let stats = txn.stats()?;
@@ -44,7 +43,7 @@ impl Db {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::db::{Verify, put_meta};
+    use crate::db::put_meta;
     use crate::records::AppliedRecord;
     use crate::tables::ROWS;
     use redb::Durability;
@@ -52,7 +51,7 @@ mod tests {
     #[test]
     fn a_file_that_was_large_becomes_small_and_keeps_what_is_left() {
         let folder = tempfile::tempdir().unwrap();
-        let (db, _) = Db::open(&folder.path().join("muster.redb"), None, Verify::Never).unwrap();
+        let (db, _) = Db::open(&folder.path().join("muster.redb"), None).unwrap();
         // two of them do not fit into one page
         let text = [7; 2_100];
         for start in (0..30_000_u32).step_by(1_000) {

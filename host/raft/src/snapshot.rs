@@ -92,7 +92,6 @@ fn incomplete(why: &str) -> TxnError {
 
 /// Copies the rows of `view` and makes the copy the current snapshot, unless one that covers more has become it meanwhile.
 pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File), DbError> {
-    db.sound()?;
     let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
     let before = db.read(last_generation)?;
     let (record, file) = view.read(|txn| {

@@ -1,6 +1,6 @@
 //! The rows as openraft sees them: it hands committed entries over ([`apply`](crate::apply)), and makes and installs snapshots.
 
-use crate::apply::Applier;
+use crate::apply::apply;
 use crate::conduct::Conduct;
 use crate::db::{Db, DbError, TxnError, View, blocking, get_meta};
 use crate::db_error::broken;
@@ -28,7 +28,6 @@ use tokio::sync::mpsc;
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
     db: Arc<Db>,
-    applier: Applier,
     publisher: Publisher,
     conduct: Arc<Conduct>,
     /// closed once nothing is applied or published any more
@@ -43,13 +42,7 @@ impl StateMachine {
         conduct: Arc<Conduct>,
     ) -> (Self, mpsc::Receiver<()>) {
         let (alive, ended) = mpsc::channel(1);
-        let applier = Applier::new(db.clone(), publisher.feed().clone());
-        (Self { db, applier, publisher, conduct, _alive: alive }, ended)
-    }
-
-    /// For the log, which shows it the entries that it is about to write.
-    pub(crate) fn applier(&self) -> Applier {
-        self.applier.clone()
+        (Self { db, publisher, conduct, _alive: alive }, ended)
     }
 }
 
@@ -72,7 +65,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(Vec::new()) };
         let level = entries.iter().map(level).max().unwrap_or_default();
-        let outcome = self.applier.apply(entries).await.map_err(|error| {
+        let feed = self.publisher.feed().clone();
+        let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants(key))).await;
+        let outcome = outcome.map_err(|error| {
             tracing::error!(index = first.index, %error, "committed entries cannot be applied");
             StorageIOError::apply(first, any(&error))
         })?;

@@ -8,7 +8,7 @@ pub use standing::Standing;
 pub use status::{MeasureError, Progress, RaftStatus, Role};
 
 use crate::conduct::{self, Conduct};
-use crate::db::{Db, Verify, blocking};
+use crate::db::{Db, blocking};
 use crate::engine::{Engine, Parts};
 use crate::error::{Failure, OpenError, ProposeError, ShutdownError, SnapshotError};
 use crate::feed::{Feed, Publisher};
@@ -448,23 +448,19 @@ fn rounded(time: Duration) -> Duration {
 type Opened = (Arc<Db>, u64, InitialRows, Option<u64>);
 
 async fn open_file(options: &RaftOptions, feed: &Feed) -> Result<Opened, OpenError> {
-    let RaftOptions { path, node_id, verify, .. } = options.clone();
+    let RaftOptions { path, node_id, .. } = options.clone();
     let feed = feed.clone();
     let name = path.clone();
     let opened = tokio::task::spawn_blocking(move || {
-        let verify = if verify { Verify::Soon } else { Verify::Never };
-        let (db, node) = Db::open(&path, node_id, verify)?;
+        let (db, node) = Db::open(&path, node_id)?;
         if let Err(error) = db.shrink() {
             tracing::warn!(%error, "the data file could not be made smaller");
             db.reopen()?;
         }
         let db = Arc::new(db);
-        let read = || {
-            step_down(&db, node)?;
-            let rows = recover(&db, node, &feed)?;
-            Ok::<_, OpenError>((rows, applied_index(&db)?, db.count_quarantined()?))
-        };
-        let (rows, applied, quarantined) = read().map_err(|error| db.blamed(error))?;
+        step_down(&db, node)?;
+        let rows = recover(&db, node, &feed)?;
+        let (applied, quarantined) = (applied_index(&db)?, db.count_quarantined()?);
         if quarantined > 0 {
             tracing::error!(
                 quarantined,

@@ -61,7 +61,6 @@ impl Store {
             let version = env!("CARGO_PKG_VERSION").to_owned();
             let node = self.node_id();
             let held = blocking(&self.0.parts.db, move |db| {
-                db.sound()?;
                 let view = db.view()?;
                 let applied: AppliedRecord =
                     view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;

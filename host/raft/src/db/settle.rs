@@ -116,7 +116,7 @@ fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnErro
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::db::{Txn, Verify};
+    use crate::db::Txn;
     use crate::tables::meta;
     use crate::tables::row_key;
     use muster_core::persist::RowKey;
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn late_rows_are_seen_and_come_to_the_file_with_what_they_contain() {
         let folder = tempfile::tempdir().unwrap();
-        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1), Verify::Never).unwrap();
+        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1)).unwrap();
         let db = Arc::new(db);
         let in_file = |txn: &redb::ReadTransaction| {
             let row = txn.open_table(ROWS)?.get(b"key".as_slice())?.map(|value| value.value().to_vec());
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn the_file_has_what_the_last_layer_says_whether_rows_are_new_neighbours_or_not() {
         let folder = tempfile::tempdir().unwrap();
-        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1), Verify::Never).unwrap();
+        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1)).unwrap();
         let kinds =
             [RowKey::PastText, RowKey::PastPlace, |number: u64| RowKey::Namespace(number.to_string())];
         let (mut random, mut wanted) = (StdRng::seed_from_u64(1), Layer::new());
@@ -173,6 +173,6 @@ mod tests {
         let count = db.read(|txn| Ok(txn.open_table(ROWS)?.len()?)).unwrap();
         assert_eq!(count, wanted.values().flatten().count() as u64);
         db.close().unwrap();
-        Db::open(db.path(), Some(1), Verify::First).unwrap();
+        Db::open(db.path(), Some(1)).unwrap();
     }
 }

@@ -1,11 +1,11 @@
 //! The bytes of a data file, as redb asks for them.
 
-mod original;
+mod data_file;
 mod overlay;
 mod unfinished;
 
-pub use original::fsyncs;
-pub(crate) use original::{DataFile, Original};
+pub(crate) use data_file::DataFile;
+pub use data_file::fsyncs;
 pub(crate) use overlay::Overlay;
 pub(crate) use unfinished::empty_unfinished;
 

@@ -4,7 +4,6 @@ use super::{PAGE, pieces};
 use crate::error::OpenError;
 use redb::StorageBackend;
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
@@ -14,26 +13,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Pages that may change: 1 GiB. A repair changes few, and applying the end of the log some more.
 const MOST: usize = (1 << 30) / PAGE;
 
-/// What is under an [`Overlay`].
-pub(crate) trait Source: Debug + Send + Sync + 'static {
-    /// Fills `out` with what is there from `offset` on.
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
-}
-
-/// A file that no node writes to: it is locked against one for as long as this lives.
+/// See the module. The file is locked against nodes for as long as this lives.
 #[derive(Debug)]
-pub(crate) struct Locked(File);
-
-impl Source for Locked {
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.read_exact_at(out, offset)
-    }
-}
-
-/// See the module.
-#[derive(Debug)]
-pub(crate) struct Overlay<S> {
-    source: S,
+pub(crate) struct Overlay {
+    file: File,
     state: Mutex<State>,
 }
 
@@ -46,7 +29,7 @@ struct State {
     changed: BTreeMap<u64, Box<[u8]>>,
 }
 
-impl Overlay<Locked> {
+impl Overlay {
     /// None where the file is empty.
     pub(crate) fn open(path: &Path) -> Result<Option<Self>, OpenError> {
         let failed = |source| OpenError::Io { path: path.to_owned(), source };
@@ -57,14 +40,8 @@ impl Overlay<Locked> {
             Err(TryLockError::Error(source)) => return Err(failed(source)),
         }
         let len = file.metadata().map_err(failed)?.len();
-        Ok((len > 0).then(|| Self::over(Locked(file), len)))
-    }
-}
-
-impl<S: Source> Overlay<S> {
-    /// Over the first `len` bytes of `source`.
-    pub(crate) fn over(source: S, len: u64) -> Self {
-        Self { source, state: Mutex::new(State { len, seen: len, changed: BTreeMap::new() }) }
+        let state = Mutex::new(State { len, seen: len, changed: BTreeMap::new() });
+        Ok((len > 0).then_some(Self { file, state }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -75,13 +52,13 @@ impl<S: Source> Overlay<S> {
     fn of_file(&self, seen: u64, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let there = usize::try_from(seen.saturating_sub(offset)).unwrap_or(usize::MAX).min(out.len());
         let (there, beyond) = out.split_at_mut(there);
-        self.source.read(offset, there)?;
+        self.file.read_exact_at(there, offset)?;
         beyond.fill(0);
         Ok(())
     }
 }
 
-impl<S: Source> StorageBackend for Overlay<S> {
+impl StorageBackend for Overlay {
     fn len(&self) -> io::Result<u64> {
         Ok(self.state().len)
     }

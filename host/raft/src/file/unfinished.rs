@@ -63,7 +63,7 @@ fn is_blank(file: &File, len: u64) -> io::Result<bool> {
 
 #[cfg(test)]
 mod tests {
-    use crate::db::{Db, Verify};
+    use crate::db::Db;
     use redb::backends::FileBackend;
     use redb::{BackendError, Database, StorageBackend};
     use std::fs::{self, File};
@@ -124,7 +124,7 @@ mod tests {
             let path = directory.path().join(format!("{changes}.redb"));
             let is_whole = made(&path, changes);
             refused += u32::from(Database::open(&path).is_err());
-            Db::open(&path, Some(1), Verify::First).unwrap();
+            Db::open(&path, Some(1)).unwrap();
             if is_whole {
                 break;
             }
@@ -141,7 +141,7 @@ mod tests {
         bytes[..super::MAGIC].fill(0);
         *bytes.last_mut().unwrap() = 1;
         fs::write(&path, &bytes).unwrap();
-        assert!(Db::open(&path, Some(1), Verify::First).is_err());
+        assert!(Db::open(&path, Some(1)).is_err());
         assert_eq!(fs::read(&path).unwrap(), bytes);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::examine::examine;
 use super::facts::{Finding, Kind};
-use crate::db::{Db, DbError, Verify, get_meta, put_meta};
+use crate::db::{Db, DbError, get_meta, put_meta};
 use crate::error::OpenError;
 use crate::group::Group;
 use crate::log_store::log_state;
@@ -107,7 +107,7 @@ pub fn recover(path: &Path) -> Result<Recovered, RecoverError> {
     }
     let backup = copy(path).map_err(|source| RecoverError::Copy { path: own(), source })?;
 
-    let db = Arc::new(Db::open(path, Some(node), Verify::First)?.0);
+    let db = Arc::new(Db::open(path, Some(node))?.0);
     let confirmed = applied_index(&db)?.max(seen.facts.committed);
     if let Some(end) = db.read(log_state)?.last_log_id {
         apply_until(&db, end.index)?;

@@ -2,7 +2,7 @@
 
 use super::recover::UNKNOWN_ADDRESS;
 use crate::backup::{Head, Item, Piece, ReadError, Reader};
-use crate::db::{Db, DbError, TxnError, Verify, put_meta};
+use crate::db::{Db, DbError, TxnError, put_meta};
 use crate::error::OpenError;
 use crate::group::Group;
 use crate::records::{AppliedRecord, LogIdRecord, MembershipRecord, StoredMembershipRecord, VoteRecord};
@@ -140,7 +140,7 @@ fn build(
     watch: &mut dyn Watch,
 ) -> Result<Restored, RestoreError> {
     let drawn = || rand::random_range(FIRST.0 + 1..NODE_IDS);
-    let (db, node) = Db::open(path, Some(node.unwrap_or_else(drawn)), Verify::Never)?;
+    let (db, node) = Db::open(path, Some(node.unwrap_or_else(drawn)))?;
     let mut rows = 0;
     let mut portion = Portion::default();
     while let Some(item) = backup.next() {

@@ -131,12 +131,8 @@ pub(crate) async fn keep(shared: Weak<Shared>) {
         let Some(shared) = shared.upgrade() else { return };
         let store = Store(shared);
         let (parts, engine) = (&store.0.parts, store.0.engine.load_full());
-        let path = || parts.options.path.clone();
-        let end = match parts.db.check().damage() {
-            Some(reason) => Some(OpenError::Corrupt { path: path(), reason: reason.to_string() }),
-            None => (!parts.db.is_in_place()).then(|| OpenError::Gone { path: path() }),
-        };
-        if let Some(error) = end {
+        if !parts.db.is_in_place() {
+            let error = OpenError::Gone { path: parts.options.path.clone() };
             store.0.failed.send_replace(Some(Failure { reason: error.to_string() }));
             return;
         }

@@ -273,7 +273,7 @@ async fn three(network: &Memory, directory: &Path) -> [Member; 3] {
 
 /// On one thread, so that all writes wait together and are one entry.
 #[tokio::test]
-async fn what_a_leader_has_speculated_while_it_was_cut_off_is_in_nobody_s_rows() {
+async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
     let directory = tempfile::tempdir().unwrap();
     let network = Memory::default();
     let [first, second, third] = three(&network, directory.path()).await;

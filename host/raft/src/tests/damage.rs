@@ -6,7 +6,6 @@ use muster_core::persist::Command;
 use muster_core::{Instance, ServiceKey};
 use redb::Durability;
 use std::path::Path;
-use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// A store over the file at `path`, whose channel is read by nobody.
@@ -32,7 +31,7 @@ fn damage(path: &Path, text: &[u8]) {
     std::fs::write(path, bytes).unwrap();
 }
 
-/// A file with one instance, large enough to be checked beside the work.
+/// A file with one instance, larger than the page cache.
 async fn written(path: &Path) {
     let store = open(path).await.unwrap();
     store.propose(register(1)).await.unwrap();
@@ -42,29 +41,13 @@ async fn written(path: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_file_ends_the_store_while_it_works() {
+async fn a_damaged_file_is_refused_by_every_start() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("muster.redb");
     written(&path).await;
-    let sound = open(&path).await.unwrap();
-    sound.propose(register(2)).await.unwrap();
-    assert!(tokio::time::timeout(Duration::from_millis(600), sound.failed()).await.is_err());
-    sound.shutdown().await.unwrap();
-
-    damage(&path, b"127.0.0.2");
-    let damaged = open(&path).await.unwrap();
-    let failure = tokio::time::timeout(Duration::from_secs(10), damaged.failed()).await.unwrap();
-    assert!(failure.reason.contains("is damaged") && failure.reason.contains("muster restore"), "{failure}");
-    // it may have failed before all was written
-    let _ = damaged.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_row_that_cannot_be_read_is_damage_where_the_checksums_say_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("muster.redb");
-    written(&path).await;
-    damage(&path, b"\"ip\":");
-    let refused = open(&path).await.unwrap_err();
-    assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused}");
+    damage(&path, b"127.0.0.1:1");
+    for _ in 0..2 {
+        let refused = open(&path).await.unwrap_err();
+        assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused}");
+    }
 }

@@ -9,7 +9,7 @@ mod recovered;
 mod restored;
 
 use crate::conduct::Conduct;
-use crate::db::{Db, Verify, get_meta};
+use crate::db::{Db, get_meta};
 use crate::feed::{Feed, Publisher};
 use crate::log_store::LogStore;
 use crate::records::AppliedRecord;
@@ -36,14 +36,13 @@ struct InTempDir;
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for InTempDir {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let db = Db::open(&directory.path().join("muster.redb"), Some(1), Verify::First)
-            .expect("a new file opens");
+        let db = Db::open(&directory.path().join("muster.redb"), Some(1)).expect("a new file opens");
         let db = Arc::new(db.0);
         // The suite's entries hold no commands, so nothing is ever sent.
         let publisher = Publisher::new(nobody(), None);
         let conduct = Arc::new(Conduct::new(&directory.path().join("muster.redb"), true));
         let (rows, _) = StateMachine::new(db.clone(), publisher, conduct);
-        Ok((directory, LogStore::new(db, rows.applier()), rows))
+        Ok((directory, LogStore::new(db), rows))
     }
 }
 
@@ -92,7 +91,7 @@ async fn rows_that_a_crash_takes_back_are_made_again_from_the_log() {
     std::fs::copy(&path, &killed).unwrap();
     store.shutdown().await.unwrap();
 
-    let db = Arc::new(Db::open(&killed, Some(1), Verify::First).unwrap().0);
+    let db = Arc::new(Db::open(&killed, Some(1)).unwrap().0);
     let applied = || db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)).unwrap().unwrap();
     assert!(applied().last.unwrap().index < acknowledged.index, "this test needs rows that lag");
     assert_eq!(recover(&db, 1, &nobody()).unwrap().all().await.unwrap(), acknowledged.changes);

@@ -1,7 +1,7 @@
 //! Commands that no release knows, in the log.
 
 use super::cluster::{Member, Memory, write};
-use crate::db::{Db, Verify};
+use crate::db::Db;
 use crate::quarantine::{self, MOST, MOST_BYTES, Quarantined};
 use crate::recover::recover;
 use crate::types::{Batch, EncodedCommand};
@@ -95,7 +95,7 @@ async fn entries_that_are_applied_again_after_a_crash_are_there_once() {
     let killed = directory.path().join("killed.redb");
     std::fs::copy(&path, &killed).unwrap();
     store.shutdown().await.unwrap();
-    let db = Arc::new(Db::open(&killed, Some(1), Verify::First).unwrap().0);
+    let db = Arc::new(Db::open(&killed, Some(1)).unwrap().0);
     assert_eq!(db.count_quarantined().unwrap(), 0, "this test needs rows that lag");
     for _ in 0..2 {
         recover(&db, 1, &super::nobody()).unwrap();
@@ -164,7 +164,7 @@ async fn all_members_decide_alike_and_a_snapshot_of_the_leader_heals_one_that_di
 #[test]
 fn what_a_snapshot_covers_is_forgotten_and_what_comes_later_is_not() {
     let directory = tempfile::tempdir().unwrap();
-    let db = Db::open(&directory.path().join("muster.redb"), Some(1), Verify::First).unwrap().0;
+    let db = Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0;
     let record = |index| Quarantined::new(index, 0, &unknown(), "unknown".into());
     let records: Vec<_> = [3, 7, 9].map(record).into();
     db.write(Durability::None, |txn| quarantine::put(txn, &records)).unwrap();
