@@ -133,10 +133,11 @@ fn have_target() -> Result<(), Failure> {
     .into())
 }
 
-/// The folder that the outer run builds in; cargo marks it.
+/// Returns the target directory of the outer build: `OUT_DIR` is below `TARGET/PROFILE/build`. All profiles, and clippy, then
+/// share one build of the plugins.
 fn target_folder(out: &Path) -> PathBuf {
-    let marked = out.ancestors().find(|folder| folder.join("CACHEDIR.TAG").is_file());
-    marked.unwrap_or(out).to_owned()
+    let build = out.ancestors().find(|folder| folder.ends_with("build"));
+    build.and_then(|build| build.ancestors().nth(2)).unwrap_or(out).to_owned()
 }
 
 /// The lock file needs no `--locked` here: the outer run has just brought it up to date.
