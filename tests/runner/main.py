@@ -3,7 +3,6 @@
 import argparse
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from . import programs, suites
 from .commands import CheckError, run
@@ -71,24 +70,14 @@ def run_suite(suite: Suite, built: Sequence[Program]) -> Totals:
     totals = Totals()
     for step in suite.before:
         totals.add(run_step(step))
-    selected = {program: suites.select(suite, program) for program in built}
-
-    def run_programs(exclusive: bool, lane: Sequence[Program]) -> Totals:
-        result = Totals()
-        for program in lane:
-            heavy = program.matching(suites.CPU_HEAVY)
-            tests = [test for test in selected[program] if (test in heavy) == exclusive]
-            threads = suites.HEAVY_THREADS if exclusive else suites.THREADS.get(program.name, suites.DEFAULT_THREADS)
-            label = f"{suite.name} {program.name}{' (heavy)' if exclusive else ''}"
-            if tests:
-                result.add(programs.run_tests(program, tests, threads, label))
-        return result
-
-    lanes = [[program] for program in built] if suite.is_concurrent else [list(built)]
-    with ThreadPoolExecutor(len(lanes) or 1) as pool:
-        for result in pool.map(lambda lane: run_programs(False, lane), lanes):
-            totals.add(result)
-    totals.add(run_programs(True, built))
+    for program in built:
+        tests = suites.select(suite, program)
+        heavy = set(program.matching(suites.CPU_HEAVY))
+        label = f"{suite.name} {program.name}"
+        if light := [test for test in tests if test not in heavy]:
+            totals.add(programs.run_tests(program, light, suites.THREADS.get(program.name, suites.DEFAULT_THREADS), label))
+        if rest := [test for test in tests if test in heavy]:
+            totals.add(programs.run_tests(program, rest, suites.HEAVY_THREADS, f"{label} (heavy)"))
     for step in suite.after:
         totals.add(run_step(step))
     return totals

@@ -27,8 +27,6 @@ class Suite:
     before: tuple[Step, ...] = ()
     after: tuple[Step, ...] = ()
     needs_build: bool = True
-    # whether its programs mostly wait, and so run at the same time
-    is_concurrent: bool = False
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
@@ -84,8 +82,17 @@ EXTENDED = [
     Suite(
         "realtime",
         "Nacos's default timers, of up to three minutes, in real time",
-        tests=("conformance::beats::n107_*",),
-        is_concurrent=True,
+        tests=(
+            *(f"conformance::beats::{name}_*" for name in ("n096", "n106", "n107", "a_node_that_stood_still")),
+            "conformance::config_listen::c055_*",
+            *(f"conformance::grpc_life::{name}_*" for name in ("n222", "n224", "a_half_open_connection")),
+            "conformance::grpc_naming::n103_*",
+            "conformance::grpc_push::n266_*",
+            "conformance::health::n303_*",
+            "conformance::instance_v1::*n087_*",
+            "conformance::service::n147_an_*",
+            *(f"conformance::udp::{name}_*" for name in ("n200", "n201")),
+        ),
     ),
     Suite(
         "sdks",
@@ -132,13 +139,14 @@ ON_REQUEST = [
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4}
 DEFAULT_THREADS = 2
 
-# Tests that keep a core busy run after the others of their suite, so that they do not delay timers that those observe.
+# Tests that keep a core busy run after the others of their program, so that they do not delay timers that those observe.
 CPU_HEAVY = (
     "clients::drills::*",
     "conformance::*::whoever_guesses_has_to_wait",
     "conformance::*::*ten_mebibytes_fit*",
     "conformance::*::a_service_that_breaks_both_versions*",
     "conformance::*::a_subscriber_that_does_not_read*",
+    "conformance::*::many_broken_requests_*",
     "conformance::config_long::*",
 )
 HEAVY_THREADS = 2

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
+use std::sync::OnceLock;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -302,6 +303,16 @@ pub fn command(config: &Config, folder: &Path) -> Command {
 }
 
 fn launch(config: &Config, folder: &Path) -> (Process, Http) {
+    // One node fills the shared plugin cache first. Otherwise all that start together would compile the same plugins.
+    static CACHE_IS_WARM: OnceLock<()> = OnceLock::new();
+    CACHE_IS_WARM.get_or_init(|| {
+        let folder = TempDir::with_prefix("muster-node-").expect("a temporary folder");
+        start_and_wait(&Config::new().with_port(free_port), folder.path());
+    });
+    start_and_wait(config, folder)
+}
+
+fn start_and_wait(config: &Config, folder: &Path) -> (Process, Http) {
     let mut process = Process::start(&mut command(config, folder), Some(folder));
     let log = process.log.clone();
     let line = eventually(START_DEADLINE, || {

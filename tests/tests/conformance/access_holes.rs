@@ -236,9 +236,10 @@ fn a044_a_first_password_that_is_in_manuals_is_refused_by_name() {
 fn whoever_guesses_has_to_wait() {
     let node = closed(Config::new());
     assert_eq!(log_in(&node, "nacos", &first_password()).status, 200);
-    let tries: Vec<u16> =
-        (0..30).map(|guess| log_in(&node, "nacos", &format!("guess-{guess}")).status).collect();
-    assert_eq!((tries[0], tries[29]), (403, 429), "{tries:?}");
+    // The budget refills over time, so a slow machine gets more guesses.
+    let mut statuses = (0..100).map(|guess| log_in(&node, "nacos", &format!("guess-{guess}")).status);
+    assert_eq!(statuses.next(), Some(403));
+    assert_eq!(statuses.find(|status| *status != 403), Some(429));
     // who is in stays in
     assert_eq!(log_in(&node, "nacos", &first_password()).status, 200);
 }

@@ -135,7 +135,7 @@ fn check(folder: &Path, config: &Config) -> (bool, String) {
     std::fs::write(&file, config.render(&folder.join("data"), &folder.join("cache"))).expect("written");
     let mut process =
         Process::start(Command::new(muster_tests::node::binary()).arg("check-config").arg(&file), None);
-    let status = process.wait(secs(60.0));
+    let status = process.wait(muster_tests::node::START_DEADLINE);
     let said = eventually(SOON, || {
         let text = process.log.text();
         if text.ends_with('\n') { Ok(text) } else { Err(text) }

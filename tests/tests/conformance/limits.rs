@@ -2,18 +2,18 @@
 
 use muster_tests::{Config, Grpc, Node, Request};
 
-/// More than a limit of ten a second lets through, whatever else the machine does meanwhile.
-const MANY: usize = 200;
+/// More than a limit of two a second lets through, whatever else the machine does meanwhile.
+const MANY: usize = 60;
 
 #[test]
 fn an_operator_limits_clients_by_api() {
     let apis = ["\"GET /v1/cs/configs\"", "ConfigQueryRequest"];
-    let config = apis.iter().fold(Config::new(), |config, api| config.set("limits.apis", api, "10"));
+    let config = apis.iter().fold(Config::new(), |config, api| config.set("limits.apis", api, "2"));
     let node = Node::with(config);
     let asked: Vec<_> = (0..MANY).map(|_| node.get("/nacos/v1/cs/configs?dataId=a.yaml&group=G")).collect();
     assert_eq!(asked[0].status, 404);
     let refused = asked.iter().find(|reply| reply.status == 429).expect("one that is too much");
-    refused.has(429, "more than 10 requests a second from one address");
+    refused.has(429, "more than 2 requests a second from one address");
     assert_eq!(refused.header("retry-after"), Some("1"));
 
     let client = Grpc::connect(node.grpc()).set_up(muster_tests::grpc::SETUP);
@@ -31,16 +31,16 @@ fn an_operator_limits_clients_by_api() {
 
 #[test]
 fn an_operator_limits_clients() {
-    let node = Node::with(Config::new().set("limits", "client", "10"));
+    let node = Node::with(Config::new().set("limits", "client", "2"));
     let statuses: Vec<u16> =
         (0..MANY).map(|_| node.get("/nacos/v1/ns/instance/list?serviceName=s").status).collect();
-    assert!(statuses.starts_with(&[200; 5]) && statuses.contains(&429), "{statuses:?}");
+    assert!(statuses.starts_with(&[200; 2]) && statuses.contains(&429), "{statuses:?}");
 }
 
 /// Where an operator has named no proxies, nobody is who he says he is.
 #[test]
 fn another_address_in_a_header_escapes_no_limit() {
-    let node = Node::with(Config::new().set("limits", "client", "10").set("http", "proxies", "[]"));
+    let node = Node::with(Config::new().set("limits", "client", "2").set("http", "proxies", "[]"));
     let asked = |nth: usize| {
         let request = Request::new("GET", "/nacos/v1/ns/instance/list?serviceName=s");
         node.send(&request.header("X-Forwarded-For", &format!("127.7.{}.1", nth % 250))).status
