@@ -2,6 +2,7 @@
 
 pub mod bell;
 pub mod clock;
+pub mod histogram;
 pub mod incident;
 pub mod logs;
 pub mod machine;

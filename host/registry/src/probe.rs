@@ -63,6 +63,7 @@ pub fn start(tasks: &Tasks, prober: Prober, naming: NamingHandle, mut jobs: mpsc
                 Some(ended) = running.join_next() => ended?,
                 job = jobs.recv() => match job {
                     Some(job) => {
+                        naming.check_lateness().observe(Duration::from_millis(job.lateness.0));
                         let (run, naming) = (runner.run(*job), naming.clone());
                         if let Some(beside) = run.beside {
                             running.spawn(beside);

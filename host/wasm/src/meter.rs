@@ -1,6 +1,7 @@
 //! Counters of one plugin: calls, ends by kind, a histogram of times.
 
 use crate::PluginError;
+use muster_base::histogram::DurationHistogram;
 use muster_core::plugin::Outcome;
 use std::{
     collections::BTreeMap,
@@ -8,8 +9,8 @@ use std::{
     time::Duration,
 };
 
-/// Four buckets for each doubling, from 1 us to over an hour.
-const BUCKETS: usize = 132;
+/// Number of buckets for call durations: four for each doubling, from 1 us to over an hour.
+const BUCKETS: u8 = 132;
 
 /// What a plugin did since it was loaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,11 +35,10 @@ pub struct Counters {
 const OUTCOMES: [Outcome; 5] =
     [Outcome::Passed, Outcome::Warning, Outcome::Failed, Outcome::FailedNow, Outcome::Inconclusive];
 
-/// Counts without a lock.
+/// The live counters of one plugin version.
 pub struct Meter {
-    calls: AtomicU64,
     faults: [AtomicU64; PluginError::CODES.len()],
-    times: [AtomicU64; BUCKETS],
+    times: DurationHistogram,
     verdicts: [AtomicU64; OUTCOMES.len()],
     cpu_ms: AtomicU64,
     memory: AtomicU64,
@@ -52,10 +52,10 @@ impl std::fmt::Debug for Meter {
 
 impl Default for Meter {
     fn default() -> Self {
+        let bound = |bucket: u8| Duration::from_micros(1).mul_f64((f64::from(bucket) / 4.0).exp2());
         Self {
-            calls: AtomicU64::new(0),
             faults: std::array::from_fn(|_| AtomicU64::new(0)),
-            times: std::array::from_fn(|_| AtomicU64::new(0)),
+            times: DurationHistogram::new((0..BUCKETS).map(bound)),
             verdicts: std::array::from_fn(|_| AtomicU64::new(0)),
             cpu_ms: AtomicU64::new(0),
             memory: AtomicU64::new(0),
@@ -66,8 +66,7 @@ impl Default for Meter {
 impl Meter {
     /// A call ended with an answer.
     pub fn answered(&self, took: Duration) {
-        self.calls.fetch_add(1, Ordering::Relaxed);
-        self.times[bucket(took)].fetch_add(1, Ordering::Relaxed);
+        self.times.observe(took);
     }
 
     pub(crate) fn failed(&self, error: &PluginError, took: Duration) {
@@ -99,12 +98,12 @@ impl Meter {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let verdicts = OUTCOMES.iter().zip(&self.verdicts).map(|(one, count)| (one.word(), load(count)));
         let faults = PluginError::CODES.iter().zip(&self.faults).map(|(code, count)| (*code, load(count)));
-        let times: Vec<u64> = self.times.iter().map(load).collect();
+        let micros = |percent| u64::try_from(self.times.percentile(percent).as_micros()).unwrap_or(u64::MAX);
         Counters {
-            calls: load(&self.calls),
+            calls: self.times.count(),
             faults: faults.filter(|(_, count)| *count > 0).collect(),
-            p50_us: quantile(&times, 50),
-            p99_us: quantile(&times, 99),
+            p50_us: micros(50),
+            p99_us: micros(99),
             verdicts: verdicts.filter(|(_, count)| *count > 0).collect(),
             cpu_ms: load(&self.cpu_ms),
             memory: load(&self.memory),
@@ -112,44 +111,17 @@ impl Meter {
     }
 }
 
-fn bucket(took: Duration) -> usize {
-    let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1);
-    let power = us.ilog2();
-    let quarter = if power >= 2 { (us >> (power - 2)) & 3 } else { (us << (2 - power)) & 3 };
-    (power as usize * 4 + quarter as usize).min(BUCKETS - 1)
-}
-
-/// The upper edge of a bucket, in microseconds.
-fn upper_edge(bucket: usize) -> u64 {
-    let (power, quarter) = (bucket as u32 / 4, bucket as u64 % 4);
-    let edge = (5 + quarter) << power;
-    (edge / 4).saturating_sub(1).max(1 << power)
-}
-
-fn quantile(times: &[u64], percent: u64) -> u64 {
-    let total: u64 = times.iter().sum();
-    let wanted = (total * percent).div_ceil(100);
-    let mut seen = 0;
-    for (bucket, count) in times.iter().enumerate() {
-        seen += count;
-        if total > 0 && seen >= wanted {
-            return upper_edge(bucket);
-        }
-    }
-    0
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_within_a_quarter_above_the_truth() {
+    fn quantiles_are_at_most_a_fifth_above_the_truth() {
         let meter = Meter::default();
         (1..=10_000).for_each(|us| meter.answered(Duration::from_micros(us)));
         let counters = meter.read();
-        assert!((5000..=6250).contains(&counters.p50_us), "{counters:?}");
-        assert!((9900..=12_375).contains(&counters.p99_us), "{counters:?}");
+        assert!((5000..=6000).contains(&counters.p50_us), "{counters:?}");
+        assert!((9900..=11_880).contains(&counters.p99_us), "{counters:?}");
         assert_eq!(counters.calls, 10_000);
     }
 
@@ -179,10 +151,5 @@ mod tests {
         let counters = meter.read();
         assert_eq!(counters.verdicts, BTreeMap::from([("warning", 1)]));
         assert_eq!((counters.cpu_ms, counters.memory), (3, 100));
-    }
-
-    #[test]
-    fn every_bucket_ends_below_the_next() {
-        assert!((8..BUCKETS - 8).all(|b| upper_edge(b) < upper_edge(b + 1)));
     }
 }

@@ -148,7 +148,9 @@ impl Naming {
     fn start(&mut self, now: Millis, id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) {
         self.probes.started(now, id);
         self.probe_again(now, id, &check.profile);
-        self.out.push(Effect::Probe(job(id, instance, service, check)));
+        let mut job = job(id, instance, service, check);
+        job.lateness = self.probes.get(id).map_or(Millis(0), |probe| probe.state.lateness);
+        self.out.push(Effect::Probe(job));
     }
     fn probe_again(&mut self, now: Millis, id: TargetId, profile: &Profile) {
         let Some(interval) = self.probes.get(id).map(|probe| probe.state.interval) else { return };
@@ -314,6 +316,7 @@ fn job(id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) -
         id,
         target: Arc::new(target),
         checker: check.checker.clone(),
+        lateness: Millis(0),
         timeout: check.profile.timeout,
     })
 }

@@ -52,6 +52,8 @@ pub struct ProbeJob {
     pub checker: Arc<CheckerSettings>,
     /// longest time
     pub timeout: Millis,
+    /// Delay between the time the check was due and its start.
+    pub lateness: Millis,
 }
 
 /// What the shell does after a step; carries everything needed, so that nothing is asked back.

@@ -30,7 +30,7 @@ pub use distro::{CLIENT_EXPIRY, DistroCounters, FORMER_GRACE, LOAD_TIMEOUT, VERI
 pub use effect::{Effect, ProbeJob, Subscription, TargetId};
 pub use history::{HISTORY, History, Streak};
 pub use instances::{Instances, Iter};
-pub use probe::{LATENESS_BOUNDS, Lateness, ProbeLimits, ProbeState, Report};
+pub use probe::{ProbeLimits, ProbeState, Report};
 pub use push::{PUSH_DELAY, PUSH_RETRY};
 pub use snapshot::{Judged, Protection, Query, Selected, ServiceSnapshot, Step, Threshold};
 pub use view::{Counters, Explanation, PublisherView};

@@ -63,26 +63,6 @@ pub(super) struct Probe {
     pub warned: u32,
 }
 
-/// Lateness of started checks: counts per bound, in milliseconds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lateness {
-    /// `counts[i]` started less than `LATENESS_BOUNDS[i]` ms late; the last one has no bound
-    pub counts: [u64; LATENESS_BOUNDS.len() + 1],
-    /// all of them together, in milliseconds
-    pub sum: Millis,
-}
-
-/// Upper bounds of the lateness classes, in milliseconds.
-pub const LATENESS_BOUNDS: [u64; 9] = [1, 5, 10, 20, 50, 100, 200, 500, 1_000];
-
-impl Lateness {
-    fn record(&mut self, late: Millis) {
-        let class = LATENESS_BOUNDS.iter().position(|bound| late.0 < *bound).unwrap_or(LATENESS_BOUNDS.len());
-        self.counts[class] += 1;
-        self.sum = Millis(self.sum.0.saturating_add(late.0));
-    }
-}
-
 /// How many checks may run at once.
 #[derive(Clone, Copy, Debug)]
 pub struct ProbeLimits {
@@ -114,7 +94,6 @@ pub(super) struct Probes {
     lines: Lines,
     /// checks that may run at once
     most: usize,
-    pub lateness: Lateness,
     pub overlaps: u64,
     /// targets that are held unhealthy because they flap
     pub held: usize,
@@ -134,7 +113,6 @@ impl Probes {
             running: 0,
             lines: Lines::new(limits.host),
             most: limits.node,
-            lateness: Lateness::default(),
             overlaps: 0,
             held: 0,
             holds: 0,
@@ -258,8 +236,7 @@ impl Probes {
         probe.running = true;
         probe.state.runs += 1;
         probe.state.lateness = now.since(probe.due);
-        let (late, host) = (probe.state.lateness, probe.host.clone());
-        self.lateness.record(late);
+        let host = probe.host.clone();
         self.running += 1;
         self.lines.started(host);
     }

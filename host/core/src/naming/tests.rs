@@ -755,8 +755,7 @@ fn overload_makes_checks_late_and_fails_nobody() {
     }
     let counters = node.naming.counters();
     assert_eq!((counters.checks_waiting, counters.checks_running), (0, 2));
-    assert!(counters.lateness.counts[9] >= 10, "{:?}", counters.lateness);
-    assert!(counters.lateness.sum >= Millis(10_000), "{:?}", counters.lateness);
+    assert!(node.probes.iter().all(|(_, job)| job.lateness > Millis(1_000)), "{:?}", node.probes);
     assert!(node.shown().iter().all(|(_, healthy)| *healthy));
 }
 

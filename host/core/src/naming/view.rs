@@ -42,8 +42,6 @@ pub struct Counters {
     pub warned: Vec<(ServiceKey, usize)>,
     /// checks that were due while the former one still ran
     pub checks_overlapped: u64,
-    /// how late checks started
-    pub lateness: super::Lateness,
     /// pushes of empty lists held back because nobody has registered since the start
     pub held_empty_pushes: u64,
     /// services whose empty list is being held back now
@@ -101,7 +99,6 @@ impl Naming {
             damped_total: self.probes.holds,
             warned: self.probes.warned.first(WARNED),
             checks_overlapped: self.probes.overlaps,
-            lateness: self.probes.lateness.clone(),
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             remembered: self.registry.remembered.count(),

@@ -27,7 +27,7 @@ mod transport;
 
 pub use answer::Answer;
 pub use connection::{Connection, Place, Question, Setup, Source};
-pub use counters::{GrpcCounters, LATENCY_BOUNDS, OUTCOMES, Requests};
+pub use counters::{GrpcCounters, OUTCOMES, Requests};
 pub use loader::Loaded;
 pub use messages::{Empty, Failure, codes};
 pub use payload::{Payload, asked, start};

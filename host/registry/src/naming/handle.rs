@@ -3,6 +3,7 @@
 use super::{Published, Requests};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
+use muster_base::histogram::DurationHistogram;
 use muster_core::naming::{
     Beat, BeatReply, DeleteServiceError, Naming, RegisterError, Report, Subscription, TargetId,
 };
@@ -17,6 +18,8 @@ use tokio::sync::oneshot;
 
 /// How long a caller waits for the loop before it is told that the node is overloaded.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// Bucket bounds for the lateness of health checks, in milliseconds.
+const LATENESS_BOUNDS: [u64; 9] = [1, 5, 10, 20, 50, 100, 200, 500, 1_000];
 
 /// Something to do with the state.
 pub(super) trait Work: Send {
@@ -102,6 +105,7 @@ pub struct NamingHandle {
     store: Store,
     published: Arc<Published>,
     switches: Arc<ArcSwap<Switches>>,
+    check_lateness: DurationHistogram,
 }
 
 impl std::fmt::Debug for NamingHandle {
@@ -118,7 +122,13 @@ impl NamingHandle {
         published: Arc<Published>,
         switches: Arc<ArcSwap<Switches>>,
     ) -> Self {
-        Self { requests, store, published, switches }
+        let check_lateness = DurationHistogram::new(LATENESS_BOUNDS.map(Duration::from_millis));
+        Self { requests, store, published, switches, check_lateness }
+    }
+
+    /// Returns how late health checks started. The executor of checks records it.
+    pub fn check_lateness(&self) -> &DurationHistogram {
+        &self.check_lateness
     }
 
     /// What readers see.

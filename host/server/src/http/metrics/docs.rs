@@ -16,7 +16,8 @@ fn read(path: &str) -> String {
 fn table() -> String {
     let row = |metric: &&Metric| {
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
-        format!("| `{}` | {} | {} | {} |\n", metric.name, metric.kind.word(), labels.join(" "), metric.help)
+        let kind = format!("{:?}", metric.kind).to_lowercase();
+        format!("| `{}` | {kind} | {} | {} |\n", metric.name, labels.join(" "), metric.help)
     };
     let rows: String = CURRENT.iter().map(row).collect();
     format!("| metric | type | labels | says |\n|---|---|---|---|\n{rows}")

@@ -10,17 +10,17 @@ mod text;
 
 use crate::overview::{Disk, Durable, Overview};
 use http::StatusCode;
+use muster_base::histogram::DurationHistogram;
 use muster_base::logs;
 use muster_base::machine::{self, Process};
 use muster_base::status::{NodeStatus, Status};
-use muster_base::tally;
 use muster_cluster::{LinkCounters, Links, Roster};
 use muster_config::Configs;
-use muster_core::naming::{Counters, DistroCounters, LATENESS_BOUNDS, Lateness};
+use muster_core::naming::{Counters, DistroCounters};
 use muster_core::rollout::Stage;
-use muster_protocols::grpc::{self, GrpcCounters, LATENCY_BOUNDS};
+use muster_protocols::grpc::{self, GrpcCounters};
 use muster_protocols::http::Call;
-use muster_protocols::http::error::Dialect;
+use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{CLASSES, Family, GET, Outcome, Router, Routes, Version};
 use muster_protocols::later;
@@ -40,6 +40,7 @@ use tokio::time::timeout;
 const PLAIN: Family = Family::new(Version::V3, Dialect::Text);
 /// Time for the naming loop to say its numbers.
 const NUMBERS_MOST: Duration = Duration::from_secs(2);
+const SECOND: Duration = Duration::from_secs(1);
 
 /// Where scrapers look, with or without the context path in front.
 pub(crate) const PATH: &str = "/metrics";
@@ -96,6 +97,7 @@ async fn metrics(call: &Call<'_, Numbers>) -> Outcome {
             of_distro(&mut text, distro);
         }
     }
+    of_histogram(&mut text, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
     text.one(&all::CONFIGS, app.configs.index().len());
     text.one(&all::CONFIGS_LISTENED, app.configs.index().listened());
     of_raft(&mut text, &durable);
@@ -109,11 +111,12 @@ async fn metrics(call: &Call<'_, Numbers>) -> Outcome {
     of_http(&mut text, call.router);
     of_pushes(&mut text, &app.pushes.counters());
     of_grpc(&mut text, &app.grpc.counters());
+    of_histogram(&mut text, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), app.grpc.pushes().latency());
     of_grpc_requests(&mut text, &app.grpc);
     of_plugins(&mut text, &Series::of(app.plugins.list(), &app.rollouts.views()));
     of_rollouts(&mut text, &app.rollouts);
     of_process(&mut text, &process.unwrap_or_default());
-    Ok(reply::text(StatusCode::OK, text.finish()))
+    Ok(reply::text(StatusCode::OK, text.finish().map_err(|error| ApiError::internal(&error))?))
 }
 
 fn of_node(text: &mut Text, status: &NodeStatus, durable: &Durable) {
@@ -143,23 +146,16 @@ fn of_registry(text: &mut Text, counters: &Counters) {
     for (service, count) in &counters.warned {
         warned.add(&[service.namespace(), service.group(), service.name()], count);
     }
-    let Lateness { counts, sum } = &counters.lateness;
-    in_milliseconds(text, (&all::LATENESS, &all::LATENESS_MS), &LATENESS_BOUNDS, counts, sum.0);
 }
 
-/// A histogram that is kept in milliseconds, under its name and its former one.
-fn in_milliseconds(
+/// Adds a histogram in seconds, and in milliseconds under its former name.
+fn of_histogram(
     text: &mut Text,
-    (seconds, former): (&'static Metric, &'static Metric),
-    bounds: &[u64],
-    counts: &[u64],
-    sum: u64,
+    (seconds, millis): (&'static Metric, &'static Metric),
+    histogram: &DurationHistogram,
 ) {
-    let to_seconds = |millis: &u64| Duration::from_millis(*millis).as_secs_f64();
-    text.metric(seconds).histogram(&[], bounds.iter().map(to_seconds), counts, to_seconds(&sum));
-    #[allow(clippy::cast_precision_loss, reason = "bounds are small")]
-    let same = bounds.iter().map(|bound| *bound as f64);
-    text.former(former).histogram(&[], same, counts, sum);
+    text.metric(seconds).histogram(&[], histogram, SECOND);
+    text.former(millis).histogram(&[], histogram, Duration::from_millis(1));
 }
 
 fn of_distro(text: &mut Text, distro: &DistroCounters) {
@@ -226,11 +222,6 @@ fn of_links(text: &mut Text, links: &LinkCounters) {
     text.one(&all::PEER_DROPPED, links.dropped);
 }
 
-/// Upper bounds of request times, in seconds.
-fn bounds() -> impl Iterator<Item = f64> {
-    tally::BOUNDS.iter().map(|micros| Duration::from_micros(*micros).as_secs_f64())
-}
-
 fn of_http(text: &mut Text, router: &Router) {
     let mut requests = text.metric(&all::HTTP_REQUESTS);
     for one in router.answered() {
@@ -240,8 +231,7 @@ fn of_http(text: &mut Text, router: &Router) {
     }
     let mut took = text.metric(&all::HTTP_TOOK);
     for one in router.answered() {
-        let total = one.tallied.total.as_secs_f64();
-        took.histogram(&[one.method, one.route], bounds(), &one.tallied.took, total);
+        took.histogram(&[one.method, one.route], &one.tallied.took, SECOND);
     }
 }
 
@@ -254,7 +244,7 @@ fn of_grpc_requests(text: &mut Text, grpc: &grpc::Server) {
     }
     let mut took = text.metric(&all::GRPC_TOOK);
     for (kind, tallied) in grpc.requests() {
-        took.histogram(&[kind], bounds(), &tallied.took, tallied.total.as_secs_f64());
+        took.histogram(&[kind], &tallied.took, SECOND);
     }
 }
 
@@ -278,8 +268,6 @@ fn of_grpc(text: &mut Text, grpc: &GrpcCounters) {
     text.one(&all::GRPC_ACKNOWLEDGED, grpc.acknowledged);
     text.one(&all::GRPC_FAILED, grpc.failed);
     text.one(&all::GRPC_DROPPED, grpc.dropped);
-    let names = (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS);
-    in_milliseconds(text, names, &LATENCY_BOUNDS, &grpc.latency, grpc.latency_ms);
 }
 
 /// One version of a plugin that is called: the active one, or one on its way beside it.
@@ -366,9 +354,10 @@ mod tests {
     #[test]
     fn the_time_to_an_acknowledgement_is_a_histogram_under_both_names() {
         let mut text = Text::new(true);
-        let latency = [1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 1];
-        of_grpc(&mut text, &GrpcCounters { latency, latency_ms: 21_000, ..GrpcCounters::default() });
-        let text = text.finish();
+        let latency = DurationHistogram::new([10, 600].map(Duration::from_millis));
+        [5, 550, 550, 19_895].into_iter().for_each(|millis| latency.observe(Duration::from_millis(millis)));
+        of_histogram(&mut text, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), &latency);
+        let text = text.finish().unwrap();
         for line in [
             "muster_grpc_push_latency_seconds_bucket{le=\"0.01\"} 1",
             "muster_grpc_push_latency_seconds_sum 21",

@@ -1,6 +1,9 @@
-//! Prometheus's text format. Source: "Exposition formats" of the Prometheus documentation.
+//! Collects the samples of one scrape for the Prometheus text encoder.
 
-use std::fmt::{Display, Write};
+use muster_base::histogram::DurationHistogram;
+use prometheus::TextEncoder;
+use prometheus::proto::{self, MetricFamily, MetricType};
+use std::time::Duration;
 
 /// What a metric is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,16 +14,6 @@ pub(super) enum Kind {
     Gauge,
     /// how many were at most so large
     Histogram,
-}
-
-impl Kind {
-    pub(super) const fn word(self) -> &'static str {
-        match self {
-            Self::Counter => "counter",
-            Self::Gauge => "gauge",
-            Self::Histogram => "histogram",
-        }
-    }
 }
 
 /// One metric, as scrapers and the docs are told of it.
@@ -34,119 +27,118 @@ pub(super) struct Metric {
     pub(super) help: &'static str,
 }
 
-/// What is being written.
+/// A number that can be the value of a sample.
+pub(super) trait Number: Copy {
+    fn to_f64(self) -> f64;
+}
+
+macro_rules! numbers {
+    ($($type:ty),*) => {
+        $(impl Number for $type {
+            fn to_f64(self) -> f64 {
+                self as f64
+            }
+        })*
+    };
+}
+
+numbers!(u8, i32, u32, u64, usize, f64);
+
+impl<N: Number> Number for &N {
+    fn to_f64(self) -> f64 {
+        (*self).to_f64()
+    }
+}
+
+/// The metrics of one scrape.
 pub(super) struct Text {
-    text: String,
-    /// whether metrics under former names are in it
+    families: Vec<MetricFamily>,
+    /// Whether metrics under their former names are included.
     former: bool,
 }
 
 impl Text {
     pub(super) fn new(former: bool) -> Self {
-        Self { text: String::with_capacity(32 << 10), former }
+        Self { families: Vec::new(), former }
     }
 
-    pub(super) fn finish(self) -> String {
-        self.text
+    /// Encodes every metric that has a sample.
+    pub(super) fn finish(mut self) -> prometheus::Result<String> {
+        self.families.retain(|family| !family.get_metric().is_empty());
+        TextEncoder::new().encode_to_string(&self.families)
     }
 
-    /// A metric without labels.
-    pub(super) fn one(&mut self, metric: &'static Metric, number: impl Display) {
+    /// Adds a metric without labels.
+    pub(super) fn one(&mut self, metric: &'static Metric, number: impl Number) {
         self.metric(metric).add(&[], number);
     }
 
-    /// The same, left out where there is nothing to say.
-    pub(super) fn known(&mut self, metric: &'static Metric, number: Option<impl Display>) {
+    /// Adds a metric without labels, if its value is known.
+    pub(super) fn known(&mut self, metric: &'static Metric, number: Option<impl Number>) {
         if let Some(number) = number {
             self.one(metric, number);
         }
     }
 
-    /// A metric whose samples follow.
+    /// Starts a metric; add its samples to the result.
     pub(super) fn metric(&mut self, metric: &'static Metric) -> Samples<'_> {
-        let Metric { name, kind, help, .. } = metric;
-        self.put(format_args!("# HELP {name} {help}\n# TYPE {name} {}\n", kind.word()));
-        Samples { text: &mut self.text, metric, hidden: false }
+        let mut family = MetricFamily::default();
+        family.set_name(metric.name.into());
+        family.set_help(metric.help.into());
+        family.set_field_type(match metric.kind {
+            Kind::Counter => MetricType::COUNTER,
+            Kind::Gauge => MetricType::GAUGE,
+            Kind::Histogram => MetricType::HISTOGRAM,
+        });
+        self.families.push(family);
+        Samples { family: self.families.last_mut(), metric }
     }
 
-    /// The same under a name that it had once, for whoever still asks for that.
+    /// Starts a metric under a former name. Its samples are dropped if the scraper asked for current names only.
     pub(super) fn former(&mut self, metric: &'static Metric) -> Samples<'_> {
-        if self.former {
-            return self.metric(metric);
-        }
-        Samples { text: &mut self.text, metric, hidden: true }
-    }
-
-    /// Writing to a `String` does not fail.
-    fn put(&mut self, arguments: std::fmt::Arguments<'_>) {
-        let _ = self.text.write_fmt(arguments);
+        if self.former { self.metric(metric) } else { Samples { family: None, metric } }
     }
 }
 
-/// Samples of one metric.
+/// Samples of one metric. Each takes one value for every label of the metric.
 pub(super) struct Samples<'a> {
-    text: &'a mut String,
+    family: Option<&'a mut MetricFamily>,
     metric: &'static Metric,
-    hidden: bool,
 }
 
 impl Samples<'_> {
-    /// One sample, with a value for each label of the metric.
-    pub(super) fn add(&mut self, labels: &[&str], number: impl Display) {
-        self.sample("", labels, None, number);
+    /// Adds a sample of a counter or gauge.
+    pub(super) fn add(&mut self, labels: &[&str], number: impl Number) {
+        let mut sample = proto::Metric::default();
+        if self.metric.kind == Kind::Counter {
+            let mut counter = proto::Counter::default();
+            counter.set_value(number.to_f64());
+            sample.set_counter(counter);
+        } else {
+            let mut gauge = proto::Gauge::default();
+            gauge.set_value(number.to_f64());
+            sample.set_gauge(gauge);
+        }
+        self.push(labels, sample);
     }
 
-    /// A histogram: `counts` by `bounds`, and one more for what is above; not cumulative.
-    pub(super) fn histogram(
-        &mut self,
-        labels: &[&str],
-        bounds: impl IntoIterator<Item = f64>,
-        counts: &[u64],
-        sum: impl Display,
-    ) {
-        let bounds = bounds.into_iter().map(|bound| bound.to_string()).chain(["+Inf".to_owned()]);
-        let mut total = 0;
-        for (bound, count) in bounds.zip(counts) {
-            total += count;
-            self.sample("_bucket", labels, Some(&bound), total);
-        }
-        self.sample("_sum", labels, None, sum);
-        self.sample("_count", labels, None, total);
+    /// Adds a histogram, in multiples of `unit`.
+    pub(super) fn histogram(&mut self, labels: &[&str], histogram: &DurationHistogram, unit: Duration) {
+        let mut sample = proto::Metric::default();
+        sample.set_histogram(histogram.snapshot(unit));
+        self.push(labels, sample);
     }
 
-    fn sample(&mut self, suffix: &str, labels: &[&str], bound: Option<&str>, number: impl Display) {
-        if self.hidden {
-            return;
-        }
-        let named = self.metric.labels.iter().copied().zip(labels.iter().copied());
-        self.text.push_str(self.metric.name);
-        self.text.push_str(suffix);
-        let mut before = '{';
-        for (name, value) in named.chain(bound.map(|bound| ("le", bound))) {
-            self.text.push(before);
-            self.text.push_str(name);
-            self.text.push_str("=\"");
-            escape(value, self.text);
-            self.text.push('"');
-            before = ',';
-        }
-        if before == ',' {
-            self.text.push('}');
-        }
-        // Writing to a `String` does not fail.
-        let _ = writeln!(self.text, " {number}");
-    }
-}
-
-/// Labels hold any text but for these three.
-fn escape(value: &str, out: &mut String) {
-    for one in value.chars() {
-        match one {
-            '\\' => out.push_str("\\\\"),
-            '"' => out.push_str("\\\""),
-            '\n' => out.push_str("\\n"),
-            other => out.push(other),
-        }
+    fn push(&mut self, labels: &[&str], mut sample: proto::Metric) {
+        let Some(family) = &mut self.family else { return };
+        let pair = |(name, value): (&&str, &&str)| {
+            let mut pair = proto::LabelPair::default();
+            pair.set_name((*name).into());
+            pair.set_value((*value).into());
+            pair
+        };
+        sample.set_label(self.metric.labels.iter().zip(labels).map(pair).collect());
+        family.mut_metric().push(sample);
     }
 }
 
@@ -156,8 +148,6 @@ mod tests {
 
     const CALLS: Metric =
         Metric { name: "calls_total", kind: Kind::Counter, labels: &["plugin"], help: "Calls" };
-    const TOOK: Metric =
-        Metric { name: "took_seconds", kind: Kind::Histogram, labels: &["plugin"], help: "Time" };
 
     #[test]
     fn samples_follow_what_is_said_of_them_and_labels_are_escaped() {
@@ -165,29 +155,13 @@ mod tests {
         text.metric(&CALLS).add(&["a\"b\\c\nd é\t"], 3);
         let wanted = "# HELP calls_total Calls\n# TYPE calls_total counter\n\
                       calls_total{plugin=\"a\\\"b\\\\c\\nd é\t\"} 3\n";
-        assert_eq!(text.finish(), wanted);
-    }
-
-    #[test]
-    fn a_histogram_is_cumulative_and_ends_in_its_sum_and_count() {
-        let mut text = Text::new(true);
-        text.metric(&TOOK).histogram(&["x"], [0.0005, 1.0], &[1, 0, 2], 7.5);
-        let text = text.finish();
-        let samples: Vec<&str> = text.lines().skip(2).collect();
-        let wanted = [
-            "took_seconds_bucket{plugin=\"x\",le=\"0.0005\"} 1",
-            "took_seconds_bucket{plugin=\"x\",le=\"1\"} 1",
-            "took_seconds_bucket{plugin=\"x\",le=\"+Inf\"} 3",
-            "took_seconds_sum{plugin=\"x\"} 7.5",
-            "took_seconds_count{plugin=\"x\"} 3",
-        ];
-        assert_eq!(samples, wanted);
+        assert_eq!(text.finish().unwrap(), wanted);
     }
 
     #[test]
     fn former_names_are_left_out_where_nobody_wants_them() {
         let mut text = Text::new(false);
         text.former(&CALLS).add(&["x"], 3);
-        assert_eq!(text.finish(), "");
+        assert_eq!(text.finish().unwrap(), "");
     }
 }
