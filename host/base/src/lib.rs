@@ -1,6 +1,5 @@
 //! What every part of a node needs and none of them is. Knows no protocol and nothing of services.
 
-pub mod bell;
 pub mod clock;
 pub mod histogram;
 pub mod incident;

@@ -1,7 +1,6 @@
 //! The only place that spawns. A task has a name and a span; when one fails or panics the node shuts down; when
 //! the node shuts down, the tasks of one stage after the other are told and waited for.
 
-use crate::bell::seldom;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::any::Any;
@@ -111,10 +110,9 @@ impl Tasks {
         let counted = Counted::new(name, &self.running);
         let run = async move {
             let _counted = counted;
-            let aborted = std::pin::pin!(abort.cancelled());
             let result = tokio::select! {
                 result = future => result.unwrap_or_else(|panic| Err(panic_text(&*panic).into())),
-                () = seldom(aborted) => Ok(()),
+                () = abort.cancelled() => Ok(()),
             };
             if let Err(source) = result {
                 node.fail(Failed { name, source });

@@ -3,20 +3,15 @@
 //! The HTTP/2 library writes each frame of more than 256 bytes by itself: an answer and its status are two system calls and two
 //! packets, a list of 100 instances four. Each costs more than copying all of them. Nothing is kept between two writes.
 
-use muster_base::bell::Bell;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::task::yield_now;
 
 /// Bytes that are held back; then the writer waits for the socket.
 const MOST: usize = 64 << 10;
-/// Up to so many bytes wait until other connections have made theirs, for the reason that `http::staged` gives. More would add up
-/// where thousands are sent a list.
-const SHORT: usize = 1 << 10;
 
 /// Read and written through a reference, within [`Corked::drive`].
 pub(super) struct Corked<I: AsyncWrite + Unpin>(Mutex<Inner<I>>);
@@ -56,53 +51,19 @@ impl<I: AsyncWrite + Unpin> Corked<I> {
     /// # Errors
     /// Those of the socket.
     pub(super) async fn drive<T>(&self, mut work: impl FnMut(&mut Context<'_>) -> Poll<T>) -> io::Result<T> {
-        let mut bell = Bell::default();
-        loop {
-            let turn = poll_fn(|context| bell.poll(context, |context| self.poll_turn(&mut work, context)));
-            if let Some(done) = turn.await? {
-                return Ok(done);
+        poll_fn(|context| {
+            // If the socket is still busy, `work` may fill the buffer and then waits for it.
+            let _ = self.inner().poll_send(context)?;
+            let done = work(context);
+            let mut inner = self.inner();
+            let was_full = inner.held.len() == MOST;
+            if inner.poll_send(context)?.is_ready() && was_full {
+                // `work` may be waiting for the space that just became free.
+                context.waker().wake_by_ref();
             }
-            yield_now().await;
-            if self.send_now()?.is_pending() {
-                bell.ring();
-            }
-            if bell.has_rung() {
-                // Mostly for nothing, after a push: the other subscribers get theirs first.
-                yield_now().await;
-            }
-        }
-    }
-
-    /// Sends what the socket takes. Nobody is woken for the rest.
-    fn send_now(&self) -> Poll<io::Result<()>> {
-        self.inner().poll_send(&mut Context::from_waker(Waker::noop()))
-    }
-
-    /// Ready with none where something [`SHORT`] is left for the next turn.
-    fn poll_turn<T>(
-        &self,
-        work: impl FnOnce(&mut Context<'_>) -> Poll<T>,
-        context: &mut Context<'_>,
-    ) -> Poll<io::Result<Option<T>>> {
-        let has_room = self.inner().poll_send(context)?.is_ready();
-        let done = work(context);
-        let mut inner = self.inner();
-        if has_room && done.is_pending() && (1..=SHORT).contains(&inner.held.len()) {
-            return Poll::Ready(Ok(None));
-        }
-        let is_full = inner.held.len() == MOST;
-        if inner.poll_send(context)?.is_ready() && is_full {
-            // It may wait for the room that was made just now.
-            context.waker().wake_by_ref();
-        }
-        done.map(|done| Ok(Some(done)))
-    }
-}
-
-impl<I: AsyncWrite + Unpin> Drop for Corked<I> {
-    /// A connection that is closed between two turns still sends its last answer, if the socket takes it.
-    fn drop(&mut self) {
-        let _ = self.send_now();
+            done.map(Ok)
+        })
+        .await
     }
 }
 
@@ -194,20 +155,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_short_answer_waits_one_turn_and_is_not_lost_by_a_close() {
-        let (near, mut far) = tokio::io::duplex(10);
-        let socket = Corked::new(near);
-        let answers = socket.drive(|context| {
-            assert!(Pin::new(&mut &socket).poll_write(context, &[7]).is_ready());
-            Poll::<()>::Pending
-        });
-        assert!(answers.now_or_never().is_none());
-        assert!(far.read_u8().now_or_never().is_none());
-        drop(socket);
-        assert_eq!(far.read_u8().await.unwrap(), 7);
-    }
-
-    #[tokio::test]
     async fn the_rest_of_a_short_answer_is_sent_when_the_client_has_room() {
         let (near, mut far) = duplex(1);
         let (socket, mut got) = (Corked::new(near), [0; 4]);
@@ -220,14 +167,5 @@ mod tests {
             _ = far.read_exact(&mut got) => {}
         }
         assert_eq!(&got, b"long");
-    }
-
-    #[tokio::test]
-    async fn a_client_that_takes_nothing_is_waited_for_without_more_turns() {
-        let (near, _far) = tokio::io::duplex(1);
-        let socket = Corked::new(near);
-        let context = &mut Context::from_waker(Waker::noop());
-        assert!(Pin::new(&mut &socket).poll_write(context, b"long").is_ready());
-        assert!(socket.poll_turn(|_| Poll::<()>::Pending, context).is_pending());
     }
 }

@@ -6,7 +6,6 @@ use super::counters::one_more;
 use super::transport::Transport;
 use crate::tls::Opened;
 use futures_util::FutureExt;
-use muster_base::bell::seldom;
 use muster_base::tasks::{TaskResult, Tasks};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -53,10 +52,9 @@ impl Server {
         let server = self.clone();
         let streams = tasks.clone();
         tasks.spawn("grpc-connection", |stop| async move {
-            let closed = std::pin::pin!(stop.run_until_cancelled(connection.close.cancelled()));
             tokio::select! {
                 () = server.transport(stream, &connection, &streams) => {}
-                _ = seldom(closed) => {}
+                _ = stop.run_until_cancelled(connection.close.cancelled()) => {}
             }
             server.end(&connection, stop.is_cancelled()).await;
             Ok(())

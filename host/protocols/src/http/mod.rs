@@ -9,6 +9,7 @@ pub mod codes;
 mod credentials;
 pub mod error;
 mod front;
+mod half_close;
 pub mod lenient;
 mod page;
 pub mod params;
@@ -17,7 +18,6 @@ pub mod reply;
 pub mod router;
 mod server;
 mod settings;
-mod staged;
 pub mod stream;
 
 pub use bodies::Bodies;

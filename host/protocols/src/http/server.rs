@@ -1,8 +1,8 @@
 //! The accept loop: connections in, requests to the front end, everything bounded, drained at the end.
 
 use super::front::Front;
+use super::half_close::HalfClose;
 use super::reply::Reply;
-use super::staged::Staged;
 use crate::tls::{CurrentTls, Opened};
 use futures_util::future::{BoxFuture, Either, Ready, ready};
 use http::Request;
@@ -10,7 +10,6 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use muster_base::bell::seldom;
 use muster_base::tasks::TaskResult;
 use std::convert::Infallible;
 use std::io;
@@ -232,16 +231,14 @@ where
     let patience = Patience { head: limits.head, idle: limits.head.max(IDLE) };
     let (own, seen) = (shared.clone(), activity.clone());
     let service = service_fn(move |request| respond(&own, &seen, peer, request));
-    let (socket, turn) = Staged::new(io);
-    let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(socket), service));
-    let ends = std::pin::pin!(quiet(activity, stop, patience));
+    let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(HalfClose::new(io)), service));
     let served = tokio::select! {
         biased;
-        served = turn.drive(serving.as_mut()) => served,
-        () = seldom(ends) => {
+        served = serving.as_mut() => served,
+        () = quiet(activity, stop, patience) => {
             serving.as_mut().graceful_shutdown();
             // Long enough for a reply that is on its way; a head that never ends is cut off here.
-            tokio::time::timeout(limits.grace, turn.drive(serving)).await.unwrap_or(Ok(()))
+            tokio::time::timeout(limits.grace, serving).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = served {
