@@ -67,7 +67,7 @@ struct Inner {
     options: Options,
     passwords: Passwords,
     guesses: Guesses,
-    tokens: tokens::Seen,
+    tokens: tokens::TokenCache,
     /// what the command line signs with, on this machine
     command_line: ring::hmac::Key,
     /// the requests of gRPC, with the rights that they need

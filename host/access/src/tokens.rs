@@ -5,11 +5,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use muster_core::Millis;
 use muster_core::access::Account;
 use muster_protocols::access::Denied;
+use quick_cache::sync::Cache;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// `{"alg":"HS256"}`, the only algorithm that is taken. Source: Nacos `NacosSignatureAlgorithm`.
 const HEAD: &str = "eyJhbGciOiJIUzI1NiJ9";
@@ -57,35 +56,20 @@ pub(crate) struct Holder {
     pub(crate) until: Millis,
 }
 
-/// Whose tokens are that were looked up, since clients send the same one with every request; and as of which change of users,
-/// roles and keys that was.
+/// Maximum number of cached tokens.
+const MAX_CACHED_TOKENS: usize = 16_384;
+
+/// Cache of verified tokens: clients send the same one with every request.
 ///
-/// Each thread remembers by itself, accounts too: what all threads count up and down with every request would cost more than the
-/// rest of looking a token up.
-pub(crate) struct Seen(u64);
+/// Each entry records how many changes to users, roles and keys preceded its lookup. Any later change invalidates it.
+pub(crate) struct TokenCache(Cache<Box<str>, (u64, Holder)>);
 
-struct Known {
-    /// which node's it is: a process may have several
-    node: u64,
-    token: Box<str>,
-    changes: u64,
-    holder: Holder,
-}
-
-/// Tokens that one thread remembers at most, as a power of two. Where two want the same place, the later one has it.
-const PLACES: u32 = 10;
-
-thread_local! {
-    static KNOWN: RefCell<Vec<Option<Box<Known>>>> = const { RefCell::new(Vec::new()) };
-}
-
-impl Seen {
+impl TokenCache {
     pub(crate) fn new() -> Self {
-        static LAST: AtomicU64 = AtomicU64::new(0);
-        Self(LAST.fetch_add(1, Ordering::Relaxed))
+        Self(Cache::new(MAX_CACHED_TOKENS))
     }
 
-    /// Whose `token` is at `date`, after so many `changes`. `look_up` finds out where that is not known.
+    /// Returns the account of `token` at `date`, after the given number of `changes`. Calls `look_up` on a cache miss.
     ///
     /// # Errors
     /// Those of `look_up`, and [`Denied::Expired`].
@@ -96,34 +80,16 @@ impl Seen {
         changes: u64,
         look_up: impl FnOnce() -> Result<Holder, Denied>,
     ) -> Result<Arc<Account>, Denied> {
-        let place = place(token);
-        let is_it =
-            |known: &&Known| known.node == self.0 && known.changes == changes && *known.token == *token;
-        let known = KNOWN.with_borrow(|all| {
-            all.get(place).and_then(|known| known.as_deref()).filter(is_it).map(|known| known.holder.clone())
-        });
-        let holder = match known {
-            Some(holder) => holder,
-            None => {
-                let Holder { account, until } = look_up()?;
-                let holder = Holder { account: Arc::new(Account::clone(&account)), until };
-                let known = Known { node: self.0, token: token.into(), changes, holder: holder.clone() };
-                KNOWN.with_borrow_mut(|all| {
-                    all.resize_with(1 << PLACES, || None);
-                    all[place] = Some(Box::new(known));
-                });
+        let holder = match self.0.get(token) {
+            Some((cached_at, holder)) if cached_at == changes => holder,
+            _ => {
+                let holder = look_up()?;
+                self.0.insert(token.into(), (changes, holder.clone()));
                 holder
             }
         };
         if holder.until <= date { Err(Denied::Expired) } else { Ok(holder.account) }
     }
-}
-
-/// By the end of a token, which is of its signature, or was drawn for a key.
-fn place(token: &str) -> usize {
-    let end = token.as_bytes().last_chunk().map_or(0, |end| u64::from_le_bytes(*end));
-    // Fibonacci hashing
-    (end.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> (64 - PLACES)) as usize
 }
 
 #[cfg(test)]
@@ -142,9 +108,9 @@ mod tests {
 
     #[test]
     fn a011_a_token_is_looked_up_once_until_something_changes_and_ends_in_time() {
-        let (seen, looked) = (Seen::new(), Cell::new(0));
+        let (cache, looked) = (TokenCache::new(), Cell::new(0));
         let holder = |date, changes| {
-            seen.holder("token", Millis(date), changes, || {
+            cache.holder("token", Millis(date), changes, || {
                 looked.set(looked.get() + 1);
                 let account = Account { name: "nacos".into(), all: true, rights: Rights::default() };
                 Ok(Holder { account: account.into(), until: Millis(100) })
@@ -154,24 +120,8 @@ mod tests {
         assert_eq!((holder(100, 7).err(), looked.get()), (Some(Denied::Expired), 1));
         assert!(holder(99, 8).is_ok());
         assert_eq!(looked.get(), 2);
-        let gone = seen.holder("token", Millis(1), 9, || Err(Denied::NoToken));
+        let gone = cache.holder("token", Millis(1), 9, || Err(Denied::NoToken));
         assert_eq!(gone.err(), Some(Denied::NoToken));
-    }
-
-    #[test]
-    fn tokens_that_end_alike_are_told_apart() {
-        let seen = Seen::new();
-        let holder = |token: &str| {
-            let account = Account { name: token.into(), all: true, rights: Rights::default() };
-            let found = seen
-                .holder(token, Millis(1), 7, || Ok(Holder { account: account.into(), until: Millis(100) }));
-            found.unwrap().name.clone()
-        };
-        for token in ["a-0123456789abcdef", "b-0123456789abcdef", "f", "", "a-0123456789abcdef"] {
-            assert_eq!((&*holder(token), &*holder(token)), (token, token));
-        }
-        let other = Seen::new().holder("f", Millis(1), 7, || Err(Denied::NoToken));
-        assert_eq!(other.err(), Some(Denied::NoToken), "of another node");
     }
 
     #[test]

@@ -77,7 +77,7 @@ impl Access {
     /// Why that cannot be written.
     pub fn new(known: Arc<Known>, store: Store, clock: Clock, options: Options) -> io::Result<Self> {
         let command_line = files::begin(&options.folder)?;
-        let (passwords, guesses, tokens) = (Passwords::new(), Guesses::new(), tokens::Seen::new());
+        let (passwords, guesses, tokens) = (Passwords::new(), Guesses::new(), tokens::TokenCache::new());
         let requests = OnceLock::new();
         Ok(Self(Arc::new(Inner {
             known,
