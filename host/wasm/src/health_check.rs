@@ -138,10 +138,10 @@ async fn check(plugin: &Plugin<CheckWorld>, call: CheckCall, learns: bool) -> Ch
     let learns = learns && !call.trace;
     let kept = plugin.kept(&call);
     let mut has_kept = kept.is_some();
-    let opening = if learns { plugin.openings.of(&call, has_kept) } else { Opening::None };
+    let opening = if learns { plugin.openings.of(&call.settings, has_kept) } else { Opening::None };
     let mut report = ask(plugin, &call, opening, kept, None, false).await;
     if let (Some(learnt), Ok(verdict)) = (report.learnt.take(), &report.result) {
-        plugin.openings.learn(&call, has_kept, learnt, verdict);
+        plugin.openings.learn(&call.settings, has_kept, learnt, verdict);
     }
     if let Some(kept) = report.kept.take() {
         if matches!(report.result, Err(Failure::OutsideTooSlow)) {

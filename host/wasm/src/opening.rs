@@ -1,18 +1,13 @@
-//! What a health check does before its target has said anything, and what it did and said after an answer before.
+//! What a health check does before its target has said anything, and what it said of an answer before.
 //!
 //! Where a manifest promises that its checks are pure (`instances.pure`: the same question and the same answers of the target
 //! make the same check), the host learns from one check how those with its settings begin, and makes that beginning by
-//! itself from then on. An instance is taken when there is an answer that is new, so none is occupied by a target that is
-//! slow. Who went on talking to the target after an answer does so the next time, and that is the host's work, too. What was
-//! judged before is not judged again: most targets say what they said the last time.
+//! itself from then on. An instance is taken when there is an answer to judge, so none is occupied by a target that is
+//! slow. What was judged before is not judged again: most targets say what they said the last time.
 //!
-//! What a check depends on is seen by the host, since the guest has to ask for it. What begins with a look at the target is
-//! known of that target alone; whoever looked at the time that is left is asked again. A check that begins otherwise all the
-//! same is made again as if nothing were known, and nothing is expected of the plugin any more.
-
-mod known;
-
-pub(crate) use known::{Known, Openings};
+//! What a check depends on is seen by the host, since the guest has to ask for it: whoever looked at its target, at the time
+//! that is left, or said something more to the target, is asked again. A check that begins otherwise all the same is made
+//! again as if nothing were known, and nothing is expected of the plugin any more.
 
 use crate::{
     bindings::since_v0_1_4::{
@@ -23,12 +18,22 @@ use crate::{
     kept::Kept,
     tls::Wishes,
 };
-use muster_core::plugin::Verdict;
-use std::{collections::VecDeque, sync::Arc};
+use muster_core::plugin::{Settings, Verdict};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
-/// Bytes that a guest sends before it listens, at most; what a check sends beyond them it sends by itself.
+/// Openings that are known of a plugin at most. Past it all are forgotten and learnt again as needed.
+const MOST: usize = 1_024;
+/// Bytes that an opening sends at most; what a check sends beyond them it sends by itself.
 const MOST_SENT: usize = 4 << 10;
-/// Bytes of an answer that is kept, and of a verdict's texts.
+/// Answers of targets whose verdict is kept for an opening; the oldest goes first.
+const MOST_JUDGED: usize = 8;
+/// Bytes of an answer whose verdict is kept, and of the verdict's texts.
 const MOST_SAID: usize = 1 << 10;
 
 /// How an exchange ended, whether it was to be over TLS or not.
@@ -68,7 +73,7 @@ pub(crate) enum Reply {
     Fetched(Box<Answer>),
 }
 
-/// What a target said to some moves, all of which went well.
+/// What a target said to an opening, all of which went well.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[cfg_attr(test, derive(Debug))]
 pub(crate) struct Said {
@@ -83,9 +88,21 @@ pub(crate) struct Said {
 pub(crate) struct Beginning {
     /// on the connection that another check has left, which the guest asks for first
     on_kept: bool,
-    /// the guest has looked at its target
-    of_target: bool,
     moves: Vec<Move>,
+}
+
+/// An opening, and what was said of the answers to it.
+pub(crate) struct Known {
+    beginning: Beginning,
+    judged: Mutex<VecDeque<(Said, Judged)>>,
+}
+
+/// What a guest said of an answer.
+#[derive(Clone)]
+struct Judged {
+    verdict: Verdict,
+    /// the farewell with which it left the connection to the next check
+    keeps: Option<Arc<[u8]>>,
 }
 
 /// What the running call has to do with openings.
@@ -99,15 +116,13 @@ pub(crate) enum Opening {
     /// the host is to make it
     Known(Arc<Known>),
     /// the host made it
-    Made(Box<Made>),
+    Made(Made),
 }
 
 /// The moves of a guest, until the target said something.
 #[derive(Default)]
 pub(crate) struct Heard {
     beginning: Beginning,
-    /// they follow from an answer, on the connection that there is
-    goes_on: bool,
     sent: usize,
     is_over: bool,
 }
@@ -115,18 +130,13 @@ pub(crate) struct Heard {
 /// Moves that the host made, with the answers that the guest has yet to ask for.
 pub(crate) struct Made {
     known: Arc<Known>,
-    moves: Vec<Arc<[Move]>>,
-    /// how many of them the guest has made as well
+    /// moves that the guest has made as well
     followed: usize,
     replies: VecDeque<Reply>,
     /// until the guest asks for it
     connection: Option<Connection>,
     /// what the verdict depends on, as long as it depends on nothing else
-    said: Option<Vec<Said>>,
-    /// what the guest did after that
-    more: Option<(Vec<Said>, Heard)>,
-    /// the guest has looked at its target, and what is known is of all targets
-    is_of_target: bool,
+    said: Option<Said>,
     keeps: Option<Arc<[u8]>>,
 }
 
@@ -134,12 +144,8 @@ pub(crate) struct Made {
 pub(crate) enum Learnt {
     /// how it began
     Opening(Beginning),
-    /// that it went on as its target wanted: each has an opening of its own
-    Each,
-    /// what followed from what the target had said
-    More(Arc<Known>, Vec<Said>, Vec<Move>),
     /// what its verdict was made of, and the farewell if it left its connection to the next check
-    Answer(Arc<Known>, Vec<Said>, Option<Arc<[u8]>>),
+    Answer(Arc<Known>, Said, Option<Arc<[u8]>>),
 }
 
 /// The guest made another move than the host made for it.
@@ -148,6 +154,12 @@ pub(crate) enum Learnt {
 pub(crate) struct Otherwise;
 
 impl Opening {
+    /// The host made these moves, as far as there are replies.
+    pub(crate) fn made(known: Arc<Known>, replies: VecDeque<Reply>, connection: Option<Connection>) -> Self {
+        let said = said(&known.beginning.moves, &replies);
+        Self::Made(Made { known, followed: 0, replies, connection, said, keeps: None })
+    }
+
     /// The answer to the guest's next move, when the host has made it already.
     ///
     /// # Errors
@@ -155,13 +167,10 @@ impl Opening {
     pub(crate) fn reply(&mut self, is_it: impl FnOnce(&Move) -> bool) -> Result<Option<Reply>, Otherwise> {
         let Self::Made(made) = self else { return Ok(None) };
         let Some(reply) = made.replies.pop_front() else {
-            // from here on the guest is by itself, and the next one may not have to be
-            if let Some(said) = made.said.take() {
-                made.more = Some((said, Heard { goes_on: true, ..Heard::default() }));
-            }
+            made.said = None;
             return Ok(None);
         };
-        if !made.moves.iter().flat_map(|moves| moves.iter()).nth(made.followed).is_some_and(is_it) {
+        if !made.known.beginning.moves.get(made.followed).is_some_and(is_it) {
             return Err(Otherwise);
         }
         made.followed += 1;
@@ -173,34 +182,19 @@ impl Opening {
         matches!(self, Self::Heard(heard) if !heard.is_over)
     }
 
-    fn heard(&mut self) -> Option<&mut Heard> {
-        match self {
-            Self::Heard(heard) => Some(heard),
-            Self::Made(made) => made.more.as_mut().map(|(_, heard)| heard),
-            Self::None | Self::Known(_) => None,
-        }
-    }
-
     /// The guest made a move by itself.
     pub(crate) fn hear(&mut self, made: impl FnOnce() -> Move, went_well: bool) {
-        if let Some(heard) = self.heard().filter(|heard| !heard.is_over) {
+        if let Self::Heard(heard) = self
+            && !heard.is_over
+        {
             heard.hear(made(), went_well);
         }
     }
 
-    /// What the guest does from now on the host cannot do for others.
+    /// What the guest does from now on is no part of its opening.
     pub(crate) fn end(&mut self) {
-        if let Some(heard) = self.heard() {
+        if let Self::Heard(heard) = self {
             heard.is_over = true;
-        }
-    }
-
-    /// The guest looks at its target: what it does and says is for this one alone.
-    pub(crate) fn looks_at_target(&mut self) {
-        match self {
-            Self::Heard(heard) => heard.beginning.of_target |= !heard.is_over,
-            Self::Made(made) => made.is_of_target = !made.known.is_of_target(),
-            Self::None | Self::Known(_) => {}
         }
     }
 
@@ -222,7 +216,7 @@ impl Opening {
     /// [`Otherwise`]: the host has not, and should have.
     pub(crate) fn kept(&mut self, kept: &mut Option<Kept>) -> Result<Option<Connection>, Otherwise> {
         if let Self::Made(made) = self
-            && made.known.is_on_kept()
+            && made.known.beginning.on_kept
             && made.followed == 0
         {
             return Ok(made.connection.take());
@@ -248,17 +242,20 @@ impl Opening {
 
     /// The verdict of a check that got the same answer, and what it left to the next one.
     pub(crate) fn judged(&mut self) -> Option<(Verdict, Option<Kept>)> {
-        let Self::Made(made) = self else { return None };
-        let (verdict, keeps) = made.known.verdict(made.said.as_ref()?)?;
-        let kept = keeps.and_then(|farewell| Some(Kept::new(made.connection.take()?, farewell)));
-        Some((verdict, kept))
+        let Self::Made(Made { known, said: Some(said), connection, .. }) = self else { return None };
+        let judged = known.judged();
+        let (_, Judged { verdict, keeps }) = judged.iter().find(|(known, _)| known == said)?;
+        let kept = keeps.clone().and_then(|farewell| Some(Kept::new(connection.take()?, farewell)));
+        Some((verdict.clone(), kept))
     }
 
     /// What the call leaves for others.
     pub(crate) fn learnt(self) -> Option<Learnt> {
         match self {
             Self::Heard(heard) if !heard.beginning.moves.is_empty() => Some(Learnt::Opening(heard.beginning)),
-            Self::Made(made) => made.learnt(),
+            Self::Made(Made { known, said: Some(said), keeps, .. }) => {
+                Some(Learnt::Answer(known, said, keeps))
+            }
             _ => None,
         }
     }
@@ -266,8 +263,8 @@ impl Opening {
 
 impl Heard {
     fn hear(&mut self, made: Move, went_well: bool) {
-        let Beginning { on_kept, moves, .. } = &mut self.beginning;
-        let (is_first, is_connected) = (moves.is_empty(), self.goes_on || *on_kept || !moves.is_empty());
+        let Beginning { on_kept, moves } = &mut self.beginning;
+        let (is_first, is_connected) = (moves.is_empty(), *on_kept || !moves.is_empty());
         let belongs = match &made {
             Move::Connect(_) | Move::Fetch(..) => is_first && !is_connected,
             Move::Write(bytes) => {
@@ -288,57 +285,6 @@ impl Heard {
     }
 }
 
-impl Made {
-    /// The host begins as `known`.
-    pub(crate) fn begin(known: Arc<Known>) -> Self {
-        Self {
-            known,
-            moves: Vec::new(),
-            followed: 0,
-            replies: VecDeque::new(),
-            connection: None,
-            said: Some(Vec::new()),
-            more: None,
-            is_of_target: false,
-            keeps: None,
-        }
-    }
-
-    /// What the guest would do now, if that is known.
-    pub(crate) fn next(&self) -> Option<Arc<[Move]>> {
-        if self.moves.is_empty() { Some(self.known.moves()) } else { self.known.after(self.said.as_ref()?) }
-    }
-
-    /// The host made these moves, as far as there are replies.
-    pub(crate) fn answered(&mut self, moves: Arc<[Move]>, replies: Vec<Reply>) {
-        self.said = self.said.take().zip(said(&moves, &replies)).map(|(mut all, new)| {
-            all.push(new);
-            all
-        });
-        self.moves.push(moves);
-        self.replies.extend(replies);
-    }
-
-    /// The guest may ask for it, or leave it to the next check.
-    pub(crate) fn with(self, connection: Option<Connection>) -> Opening {
-        Opening::Made(Box::new(Self { connection, ..self }))
-    }
-
-    fn learnt(self) -> Option<Learnt> {
-        let Self { known, said, more, is_of_target, keeps, .. } = self;
-        match (said, more) {
-            // who only names it in the verdict is asked again after such an answer, and others after another one are not
-            (Some(_), _) if is_of_target => None,
-            (None, Some(_)) if is_of_target => Some(Learnt::Each),
-            (Some(said), _) => Some(Learnt::Answer(known, said, keeps)),
-            (None, Some((said, Heard { beginning: Beginning { moves, .. }, .. }))) if !moves.is_empty() => {
-                Some(Learnt::More(known, said, moves))
-            }
-            _ => None,
-        }
-    }
-}
-
 impl Reply {
     pub(crate) fn has_failed(&self) -> bool {
         match self {
@@ -353,7 +299,7 @@ impl Reply {
 
 /// What the target said, if it can be said again: not what failed or is long, and of HTTP the status alone, since whole
 /// answers have headers that are never the same for long.
-fn said(moves: &[Move], replies: &[Reply]) -> Option<Said> {
+fn said(moves: &[Move], replies: &VecDeque<Reply>) -> Option<Said> {
     let mut said = Said::default();
     for (one, reply) in moves.iter().zip(replies) {
         match (one, reply) {
@@ -374,6 +320,92 @@ pub(crate) fn is_same(one: &Request, other: &Request) -> bool {
     let Request { method, path, headers, body, timeout_ms } = one;
     (method, path, headers, body, timeout_ms)
         == (&other.method, &other.path, &other.headers, &other.body, &other.timeout_ms)
+}
+
+impl Known {
+    /// Whether it is on the connection that another check has left, and its moves.
+    pub(crate) fn beginning(&self) -> (bool, &[Move]) {
+        (self.beginning.on_kept, &self.beginning.moves)
+    }
+
+    fn judged(&self) -> MutexGuard<'_, VecDeque<(Said, Judged)>> {
+        self.judged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What is known of the openings of one version of a plugin, by the settings on which they depend.
+pub(crate) struct Openings {
+    known: Mutex<HashMap<Arc<Settings>, Both>>,
+    /// its checks are pure, as far as anybody knows
+    is_pure: AtomicBool,
+}
+
+/// How checks begin without and with a connection that another one left.
+type Both = [Option<Arc<Known>>; 2];
+
+impl Openings {
+    /// Nothing is known yet.
+    pub(crate) fn new(is_pure: bool) -> Self {
+        Self { known: Mutex::default(), is_pure: is_pure.into() }
+    }
+
+    /// What a call with these settings has to do with it.
+    pub(crate) fn of(&self, settings: &Arc<Settings>, has_kept: bool) -> Opening {
+        if !self.is_pure.load(Ordering::Relaxed) {
+            return Opening::None;
+        }
+        match self.known().get(settings).and_then(|both| both[usize::from(has_kept)].as_ref()) {
+            Some(known) => Opening::Known(Arc::clone(known)),
+            None => Opening::Heard(Heard::default()),
+        }
+    }
+
+    /// A call with these settings left this and ended with `verdict`.
+    pub(crate) fn learn(&self, settings: &Arc<Settings>, has_kept: bool, learnt: Learnt, verdict: &Verdict) {
+        match learnt {
+            Learnt::Opening(beginning) => {
+                let mut all = self.known();
+                if all.len() >= MOST && !all.contains_key(settings) {
+                    all.clear();
+                }
+                let both = all.entry(Arc::clone(settings)).or_default();
+                let new = || Arc::new(Known { beginning, judged: Mutex::default() });
+                both[usize::from(has_kept)].get_or_insert_with(new);
+            }
+            Learnt::Answer(known, said, keeps) => {
+                let mut judged = known.judged();
+                // others may have asked at the same time
+                if length(verdict) > MOST_SAID || judged.iter().any(|(known, _)| *known == said) {
+                    return;
+                }
+                if judged.len() >= MOST_JUDGED {
+                    judged.pop_front();
+                }
+                judged.push_back((said, Judged { verdict: verdict.clone(), keeps }));
+            }
+        }
+    }
+
+    /// Everything has to be learnt anew: the plugin is in quarantine and shall show that it works, or is not called any more.
+    pub(crate) fn forget(&self) {
+        self.known().clear();
+    }
+
+    /// A call began otherwise: nothing is expected any more. Whether that is new.
+    pub(crate) fn give_up(&self) -> bool {
+        self.forget();
+        self.is_pure.swap(false, Ordering::Relaxed)
+    }
+
+    fn known(&self) -> MutexGuard<'_, HashMap<Arc<Settings>, Both>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Bytes of its texts.
+fn length(verdict: &Verdict) -> usize {
+    let facts = verdict.facts.iter().map(|(key, value)| key.len() + value.len());
+    verdict.code.len() + verdict.message.len() + facts.sum::<usize>()
 }
 
 #[cfg(test)]

@@ -1,34 +1,32 @@
-//! What is known of a check, made by the host before an instance is taken (see `opening`).
+//! The beginning of a check, made by the host before an instance is taken (see `opening`).
 
 use super::dial::{connect, read, secure, write};
 use crate::{
     bindings::since_v0_1_4::{dial::DialError, fetch::Request},
     connection::Connection,
     kept::Kept,
-    opening::{Made, Move, Opening, Reply},
+    opening::{Move, Opening, Reply},
     state::CallState,
 };
+use std::collections::VecDeque;
 
 /// Makes the moves that are known, until one of them fails.
 pub(crate) async fn play(call: &mut CallState) {
     let Opening::Known(known) = std::mem::take(&mut call.opening) else { return };
-    let mut connection = if known.is_on_kept() { call.kept.take().and_then(Kept::take) } else { None };
-    let mut made = Made::begin(known);
-    while let Some(moves) = made.next() {
-        let mut replies = Vec::with_capacity(moves.len());
-        for one in &*moves {
-            let reply = make(call, one, &mut connection).await;
-            let failed = reply.has_failed();
-            replies.push(reply);
-            if failed {
-                break;
-            }
+    let (on_kept, moves) = known.beginning();
+    let mut connection = if on_kept { call.kept.take().and_then(Kept::take) } else { None };
+    let mut replies = VecDeque::with_capacity(moves.len());
+    for one in moves {
+        let reply = make(call, one, &mut connection).await;
+        let failed = reply.has_failed();
+        replies.push_back(reply);
+        if failed {
+            break;
         }
-        made.answered(moves, replies);
     }
     // the guest's time begins now
     call.credit = false;
-    call.opening = made.with(connection);
+    call.opening = Opening::made(known, replies, connection);
 }
 
 async fn make(call: &mut CallState, one: &Move, connection: &mut Option<Connection>) -> Reply {

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 impl Host for GuestState {
     fn get_target(&mut self) -> wasmtime::Result<question::Target> {
-        self.call.opening.looks_at_target();
+        self.call.opening.end();
+        self.call.opening.is_not_for_others();
         let Target { address, port, namespace, group, service, cluster, metadata } =
             Target::clone(&self.question()?.target);
         Ok(question::Target { address, port, namespace, group, service, cluster, metadata })

@@ -1,8 +1,6 @@
-use super::known::{MOST, MOST_ANSWERS, MOST_TARGETS};
 use super::*;
-use crate::{bindings::since_v0_1_4::fetch::Response, questions::CheckCall};
-use muster_core::plugin::{Outcome, Settings, Target};
-use std::time::Duration;
+use crate::bindings::since_v0_1_4::fetch::Response;
+use muster_core::plugin::Outcome;
 
 /// What is learnt of these moves, and whether each went well.
 fn learnt(moves: Vec<(Move, bool)>) -> Option<String> {
@@ -12,25 +10,8 @@ fn learnt(moves: Vec<(Move, bool)>) -> Option<String> {
     }
     match opening.learnt()? {
         Learnt::Opening(beginning) => Some(format!("{:?}", beginning.moves)),
-        _ => None,
+        Learnt::Answer(..) => None,
     }
-}
-
-/// A check of a target with that address.
-fn call(settings: &Arc<Settings>, address: &str) -> CheckCall {
-    let text = String::new;
-    let target = Target {
-        address: address.into(),
-        port: 1,
-        namespace: text(),
-        group: text(),
-        service: text(),
-        cluster: text(),
-        metadata: Vec::new(),
-    };
-    let reach = ([127, 0, 0, 1], 1).into();
-    let (settings, deadline) = (Arc::clone(settings), Duration::from_secs(1));
-    CheckCall { target: target.into(), reach, settings, deadline, trace: false }
 }
 
 fn write(text: &str) -> Move {
@@ -74,27 +55,19 @@ fn known() -> Arc<Known> {
 }
 
 fn beginning(on_kept: bool, moves: Vec<Move>) -> Arc<Known> {
-    Arc::new(Known::new(Beginning { on_kept, of_target: false, moves }))
-}
-
-/// What the host does with a target that says `texts`, one after the other.
-fn played(known: &Arc<Known>, texts: &[&str]) -> Opening {
-    let (mut made, mut texts) = (Made::begin(Arc::clone(known)), texts.iter());
-    while let Some(moves) = made.next() {
-        let reply = |one: &Move| match one {
-            Move::Connect(_) => Reply::Connected(Ok(())),
-            Move::Write(_) => Reply::Written(Ok(())),
-            _ => Reply::Read(texts.next().map(|text| (*text).into()).ok_or(DialError::Closed)),
-        };
-        let replies = moves.iter().map(reply).collect();
-        made.answered(moves, replies);
-    }
-    made.with(Some(Connection::taped()))
+    Arc::new(Known { beginning: Beginning { on_kept, moves }, judged: Mutex::default() })
 }
 
 /// An opening to which a target said `text`.
 fn made(known: &Arc<Known>, text: &str) -> Opening {
-    played(known, &[text])
+    let moves = &known.beginning.moves;
+    let reply = |one: &Move| match one {
+        Move::Connect(_) => Reply::Connected(Ok(())),
+        _ => Reply::Read(Ok(text.into())),
+    };
+    let replies = moves.iter().map(reply).collect();
+    let (said, connection) = (said(moves, &replies), Some(Connection::taped()));
+    Opening::Made(Made { known: known.clone(), followed: 0, replies, connection, said, keeps: None })
 }
 
 fn kept() -> Option<Kept> {
@@ -123,7 +96,7 @@ fn an_answer_is_judged_once_unless_the_verdict_is_made_of_more() {
     let verdict = Verdict::of_host(Outcome::Warning, "x", "");
     let judge = |opening: Opening| {
         let learnt = opening.learnt()?;
-        openings.learn(&call(&settings, "a"), false, learnt, &verdict);
+        openings.learn(&settings, false, learnt, &verdict);
         Some(())
     };
     assert_eq!(again(made(&known, "a")), None);
@@ -138,106 +111,10 @@ fn an_answer_is_judged_once_unless_the_verdict_is_made_of_more() {
         went_on.reply(|_| true).unwrap();
     }
     assert_eq!(judge(went_on), None);
-    for answer in 0..MOST_ANSWERS {
+    for answer in 0..MOST_JUDGED {
         judge(made(&known, &answer.to_string())).unwrap();
     }
     assert_eq!(again(made(&known, "a")), None, "the oldest went");
-}
-
-#[test]
-fn who_goes_on_after_an_answer_does_so_the_next_time() {
-    let (openings, call, known) = (Openings::new(true), call(&Arc::default(), "a"), known());
-    let verdict = Verdict::of_host(Outcome::Passed, "", "");
-    // connects, reads "a", then says "hi" and reads "b"
-    let goes_on = |mut opening: Opening| {
-        for own in [Move::Connect(None), Move::Read(9), write("hi"), Move::Read(5)] {
-            let made = opening.reply(|_| true).unwrap().is_some();
-            opening.hear(|| own, true);
-            if !made {
-                opening.is_not_for_others();
-            }
-        }
-        opening.learnt()
-    };
-    let learnt = goes_on(made(&known, "a")).unwrap();
-    assert!(matches!(&learnt, Learnt::More(_, said, moves) if said.len() == 1 && moves.len() == 2));
-    openings.learn(&call, false, learnt, &verdict);
-    assert_eq!(again(made(&known, "a")), None, "the second answer did not come");
-    assert_eq!(again(played(&known, &["x", "b"])), None, "nobody went on after x");
-    let mut all = played(&known, &["a", "b"]);
-    for _ in 0..4 {
-        assert!(all.reply(|_| true).unwrap().is_some(), "the guest is told all that was said");
-    }
-    openings.learn(&call, false, all.learnt().unwrap(), &verdict);
-    assert_eq!(again(played(&known, &["a", "b"])), Some(verdict));
-    assert_eq!(again(played(&known, &["a", "c"])), None);
-    // what it does after a look at the clock is not what it does the next time
-    let mut looks = made(&known, "b");
-    for own in [Move::Connect(None), Move::Read(9)] {
-        looks.reply(|_| true).unwrap();
-        looks.hear(|| own, true);
-    }
-    looks.end();
-    looks.is_not_for_others();
-    assert!(goes_on(looks).is_none());
-}
-
-#[test]
-fn what_begins_with_a_look_at_the_target_is_known_of_that_target() {
-    let (openings, settings) = (Openings::new(true), Arc::default());
-    let [one, other] = ["a", "b"].map(|address| call(&settings, address));
-    let verdict = Verdict::of_host(Outcome::Passed, "", "");
-    let learn = |call: &CheckCall, looks: bool| {
-        let mut opening = openings.of(call, false);
-        assert!(matches!(opening, Opening::Heard(_)));
-        if looks {
-            opening.looks_at_target();
-        }
-        opening.hear(|| Move::Connect(None), true);
-        openings.learn(call, false, opening.learnt().unwrap(), &verdict);
-    };
-    let known = |call: &CheckCall| match openings.of(call, false) {
-        Opening::Known(known) => Some(known),
-        _ => None,
-    };
-    learn(&one, true);
-    assert!(known(&one).is_some() && known(&other).is_none());
-    let mut again = made(&known(&one).unwrap(), "");
-    again.looks_at_target();
-    assert!(matches!(again.learnt(), Some(Learnt::Answer(..))), "its verdict holds for it");
-    learn(&other, false);
-    assert!(known(&other).unwrap().is_of_target(), "others with these settings did look");
-    let newer = Target { metadata: vec![("version".into(), "2".into())], ..Target::clone(&one.target) };
-    let newer = CheckCall { target: newer.into(), ..one.clone() };
-    assert!(known(&newer).is_none());
-    learn(&newer, true);
-    assert!(known(&newer).is_some());
-    for number in 0..MOST_TARGETS {
-        learn(&call(&settings, &number.to_string()), true);
-    }
-    assert!(known(&newer).is_none(), "forgotten with the others");
-}
-
-#[test]
-fn who_goes_on_as_the_target_wants_makes_each_of_them_its_own() {
-    let (openings, call) = (Openings::new(true), call(&Arc::default(), "a"));
-    let verdict = Verdict::of_host(Outcome::Passed, "", "");
-    let begins = Learnt::Opening(Beginning { moves: vec![Move::Connect(None)], ..Beginning::default() });
-    openings.learn(&call, false, begins, &verdict);
-    let Opening::Known(of_all) = openings.of(&call, false) else { panic!("nothing was learnt") };
-    let mut names_it = made(&of_all, "");
-    names_it.looks_at_target();
-    assert!(names_it.learnt().is_none(), "it is asked again, and others are not");
-    let mut looks = made(&of_all, "");
-    looks.looks_at_target();
-    for own in [Move::Connect(None), write("a")] {
-        looks.reply(|_| true).unwrap();
-        looks.hear(|| own, true);
-    }
-    let learnt = looks.learnt().unwrap();
-    assert!(matches!(learnt, Learnt::Each));
-    openings.learn(&call, false, learnt, &verdict);
-    assert!(matches!(openings.of(&call, false), Opening::Heard(_)));
 }
 
 #[test]
@@ -249,7 +126,7 @@ fn a_connection_is_left_to_the_next_check_with_the_verdict_that_is_repeated() {
         if keeps {
             opening.keeps(&b"bye".as_slice().into());
         }
-        openings.learn(&call(&settings, "a"), false, opening.learnt().unwrap(), &verdict);
+        openings.learn(&settings, false, opening.learnt().unwrap(), &verdict);
         assert_eq!(made(&known, answer).judged().unwrap().1.is_some(), keeps);
     }
 }
@@ -273,15 +150,15 @@ fn who_begins_on_a_connection_that_was_left_is_known_by_it() {
 #[test]
 fn failures_long_answers_and_whole_http_answers_are_judged_each_time() {
     let answer = || Response { status: 200, headers: Vec::new(), body: b"DOWN".to_vec(), cut: false };
-    let fetched = || [Reply::Fetched(Box::new(Ok(answer())))];
+    let fetched = || [Reply::Fetched(Box::new(Ok(answer())))].into();
     let whole = |one: Move| match one {
         Move::Fetch(request, ..) => Move::Fetch(request, Wanted::All, None),
         other => other,
     };
     assert_eq!(said(&[fetch()], &fetched()).unwrap().status, Some(200));
     assert_eq!(said(&[whole(fetch())], &fetched()), None, "who gets the body may judge it");
-    assert_eq!(said(&[Move::Connect(None)], &[Reply::Connected(Err(DialError::Refused))]), None);
-    assert_eq!(said(&[Move::Read(9)], &[Reply::Read(Ok(vec![0; MOST_SAID + 1]))]), None);
+    assert_eq!(said(&[Move::Connect(None)], &[Reply::Connected(Err(DialError::Refused))].into()), None);
+    assert_eq!(said(&[Move::Read(9)], &[Reply::Read(Ok(vec![0; MOST_SAID + 1]))].into()), None);
 }
 
 #[test]
@@ -289,22 +166,21 @@ fn openings_are_known_by_settings_and_bounded() {
     let numbered = |number: usize| Arc::new(Settings::from([("number".to_owned(), number.to_string())]));
     let (openings, settings) = (Openings::new(true), numbered(0));
     let verdict = Verdict::of_host(Outcome::Passed, "", "");
-    let knows =
-        |settings: &Arc<Settings>| matches!(openings.of(&call(settings, "a"), false), Opening::Known(_));
+    let knows = |settings: &Arc<Settings>| matches!(openings.of(settings, false), Opening::Known(_));
     let learn = |settings: &Arc<Settings>| {
-        let learnt = Beginning { moves: vec![Move::Connect(None)], ..Beginning::default() };
-        openings.learn(&call(settings, "a"), false, Learnt::Opening(learnt), &verdict);
+        let learnt = Beginning { on_kept: false, moves: vec![Move::Connect(None)] };
+        openings.learn(settings, false, Learnt::Opening(learnt), &verdict);
     };
     assert!(!knows(&settings));
     learn(&settings);
     assert!(knows(&numbered(0)) && !knows(&numbered(1)));
     assert!(
-        matches!(openings.of(&call(&settings, "a"), true), Opening::Heard(_)),
+        matches!(openings.of(&settings, true), Opening::Heard(_)),
         "with a connection they begin otherwise"
     );
     let many: Vec<_> = (1..=MOST).map(numbered).collect();
     many.iter().for_each(learn);
     assert!(!knows(&settings), "forgotten with the others");
     assert!(openings.give_up() && !openings.give_up());
-    assert!(matches!(openings.of(&call(&settings, "a"), false), Opening::None));
+    assert!(matches!(openings.of(&settings, false), Opening::None));
 }

@@ -611,11 +611,11 @@ guests! {
         async fn is_asked_each_time_when_it_looks_at_a_clock(stage) {
             crate::pure::is_asked_each_time_when_it_looks_at_a_clock(stage).await;
         }
-        async fn is_asked_for_each_target_when_it_looks_at_it(stage) {
-            crate::pure::is_asked_for_each_target_when_it_looks_at_it(stage).await;
+        async fn is_called_every_time_when_it_reads_its_target(stage) {
+            crate::pure::is_called_every_time_when_it_reads_its_target(stage).await;
         }
-        async fn goes_on_after_an_answer_without_being_asked(stage) {
-            crate::pure::goes_on_after_an_answer_without_being_asked(stage).await;
+        async fn is_called_every_time_when_it_continues_after_a_response(stage) {
+            crate::pure::is_called_every_time_when_it_continues_after_a_response(stage).await;
         }
         async fn has_no_instance_that_waits_for_a_target(stage) {
             crate::pure::has_no_instance_that_waits_for_a_target(stage).await;

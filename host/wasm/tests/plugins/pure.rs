@@ -48,18 +48,15 @@ pub async fn is_asked_each_time_when_it_looks_at_a_clock(stage: &Stage) {
     }
 }
 
-pub async fn is_asked_for_each_target_when_it_looks_at_it(stage: &Stage) {
+pub async fn is_called_every_time_when_it_reads_its_target(stage: &Stage) {
     let check = pure(stage).await;
     let one = call(stage.silent, "looks");
     let target = Target { service: "other".into(), ..Target::clone(&one.target) };
     let other = CheckCall { target: target.into(), ..one.clone() };
-    for calls in 1..3 {
+    for calls in [1, 3, 5] {
         assert_eq!(asked(&check, &one).await, format!("{calls}: web"));
+        assert_eq!(asked(&check, &other).await, format!("{}: other", calls + 1));
     }
-    for calls in 3..5 {
-        assert_eq!(asked(&check, &other).await, format!("{calls}: other"));
-    }
-    assert_eq!([asked(&check, &one).await, asked(&check, &other).await], ["2: web", "4: other"]);
 }
 
 /// Says `first`, and then what it was told last.
@@ -74,17 +71,13 @@ async fn echoing(first: &'static [u8]) -> SocketAddr {
     .await
 }
 
-pub async fn goes_on_after_an_answer_without_being_asked(stage: &Stage) {
+pub async fn is_called_every_time_when_it_continues_after_a_response(stage: &Stage) {
     let check = pure(stage).await;
     let [one, other] = [call(echoing(b"a").await, "talks"), call(echoing(b"b").await, "talks")];
-    for calls in 1..4 {
-        assert_eq!(asked(&check, &one).await, format!("{calls}: a"), "opening, what follows, verdict");
+    for calls in [1, 3, 5] {
+        assert_eq!(asked(&check, &one).await, format!("{calls}: a"));
+        assert_eq!(asked(&check, &other).await, format!("{}: b", calls + 1));
     }
-    assert_eq!(asked(&check, &one).await, "3: a", "and not again");
-    for calls in 4..6 {
-        assert_eq!(asked(&check, &other).await, format!("{calls}: b"), "another answer, and what follows");
-    }
-    assert_eq!([asked(&check, &one).await, asked(&check, &other).await], ["3: a", "5: b"]);
 }
 
 /// Answers each connection with another word, after a while.
