@@ -11,3 +11,4 @@ pub mod status;
 pub mod tally;
 pub mod tasks;
 pub mod text;
+pub mod trust;

@@ -11,6 +11,7 @@ pub mod config;
 pub mod damping;
 pub mod fuzzy;
 pub mod health;
+pub mod host_rule;
 pub mod ids;
 pub mod instance;
 mod metadata;

@@ -3,9 +3,23 @@
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Settings of a plugin, flattened to text.
 pub type Settings = BTreeMap<String, String>;
+
+/// Upper bounds of the `[limits]` of a manifest; none leaves it to the manifest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Bounds {
+    /// bytes of linear memory
+    pub memory: Option<u64>,
+    /// CPU time of one call
+    pub cpu: Option<Duration>,
+    /// connections that one check may open
+    pub connections: Option<u32>,
+    /// bytes that one check may send and receive together
+    pub traffic: Option<u64>,
+}
 
 /// What a checker concluded about its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

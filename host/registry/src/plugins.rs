@@ -313,7 +313,7 @@ pub(crate) struct OwnFiles {
 /// [`PluginsError::Unreadable`], for the folder itself.
 pub(crate) fn own_files(settings: &settings::Settings) -> Result<OwnFiles, PluginsError> {
     let Some(folder) = &settings.plugins.directory else { return Ok(OwnFiles::default()) };
-    let (mut files, trust) = (Vec::new(), settings.trust());
+    let (mut files, trust) = (Vec::new(), Trust::from_settings(settings));
     for entry in std::fs::read_dir(folder).map_err(unreadable(folder))? {
         let path = entry.map_err(unreadable(folder))?.path();
         if path.extension() == Some(OsStr::new("wasm")) {

@@ -44,7 +44,7 @@ pub use values::duration;
 use muster_base::member::PORT_OFFSET;
 use muster_base::secret::SecretSource;
 use muster_base::text::unmarked;
-use muster_trust::{Trust, Unsigned};
+use muster_base::trust::Unsigned;
 use reader::{Notes, Section};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -288,12 +288,6 @@ impl Settings {
     /// Whether the node may have other members beside it.
     pub fn is_clustered(&self) -> bool {
         self.lookup.kind != STANDALONE && self.cluster.secret.is_some()
-    }
-
-    /// Whose plugins are taken.
-    pub fn trust(&self) -> Trust {
-        let Plugins { trust_keys, unsigned, .. } = &self.plugins;
-        Trust::new(trust_keys.clone(), *unsigned, self.is_clustered())
     }
 
     /// Where compiled plugins are kept.

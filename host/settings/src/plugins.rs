@@ -5,12 +5,12 @@ use super::reader::Section;
 use super::tree::Node;
 use super::values::{Bytes, FromSetting, words};
 use ipnet::IpNet;
+use muster_base::trust::{TrustKey, Unsigned};
 use muster_core::Millis;
 use muster_core::health::Scope;
-use muster_core::plugin;
+use muster_core::host_rule::{HostRule, NotAHost};
+use muster_core::plugin::{self, Bounds};
 use muster_core::rollout::Limits;
-use muster_trust::{TrustKey, Unsigned};
-use muster_wasm::{Bounds, HostRule, NotAHost};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -27,7 +27,7 @@ pub struct Plugins {
     pub replace_bundled: bool,
     /// Whose signatures are trusted.
     pub trust_keys: Vec<TrustKey>,
-    /// What becomes of plugins that none of them signed; none means what [`muster_trust::Trust::new`] says.
+    /// What becomes of plugins that none of them signed; none means what `muster_trust::Trust::new` says.
     pub unsigned: Option<Unsigned>,
     /// Compiled code; none means `plugin-cache` in the data directory. Only this node writes to it.
     pub cache_dir: Option<PathBuf>,

@@ -3,6 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use muster_base::trust::PublicKey;
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -12,85 +13,16 @@ use std::fs::OpenOptions;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
-/// Before every public key, and every signature's key.
-const SCHEME: &str = "ed25519:";
 /// PKCS#8 of an Ed25519 key up to the seed. Source: RFC 8410, section 7.
 const PKCS8: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 /// Bytes of the largest file that may be a key.
 const MAX_FILE: u64 = 16 << 10;
-/// Characters of the longest name of a key.
-const MAX_NAME: usize = 64;
 
-/// A key that signatures are checked with.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PublicKey([u8; 32]);
-
-impl PublicKey {
-    /// Whether `signature` is this key's over `message`.
-    pub(super) fn signed(&self, message: &[u8], signature: &[u8]) -> bool {
-        UnparsedPublicKey::new(&ED25519, self.0).verify(message, signature).is_ok()
-    }
-}
-
-impl fmt::Display for PublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{SCHEME}{}", STANDARD.encode(self.0))
-    }
-}
-
-impl fmt::Debug for PublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-/// A text that is no public key.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "a public key is written \"ed25519:\" and 44 characters of base64, as `muster plugin keygen` prints it"
-)]
-pub struct KeyError;
-
-impl FromStr for PublicKey {
-    type Err = KeyError;
-
-    fn from_str(text: &str) -> Result<Self, KeyError> {
-        let bytes = STANDARD.decode(text.strip_prefix(SCHEME).ok_or(KeyError)?).map_err(|_| KeyError)?;
-        bytes.try_into().map(Self).map_err(|_| KeyError)
-    }
-}
-
-/// A public key that an operator trusts, with what they call it: `ed25519:BASE64 name`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TrustKey {
-    /// the key
-    pub key: PublicKey,
-    /// what it is called; may be empty
-    pub name: String,
-}
-
-impl FromStr for TrustKey {
-    type Err = KeyError;
-
-    fn from_str(text: &str) -> Result<Self, KeyError> {
-        let text = text.trim();
-        let (key, name) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-        let name = name.trim();
-        if name.chars().count() > MAX_NAME || name.chars().any(char::is_control) {
-            return Err(KeyError);
-        }
-        Ok(Self { key: key.parse()?, name: name.to_owned() })
-    }
-}
-
-impl fmt::Display for TrustKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.key.fmt(f)?;
-        if self.name.is_empty() { Ok(()) } else { write!(f, " {}", self.name) }
-    }
+/// Returns whether `signature` is that of `key` over `message`.
+pub(super) fn verify(key: &PublicKey, message: &[u8], signature: &[u8]) -> bool {
+    UnparsedPublicKey::new(&ED25519, key.0).verify(message, signature).is_ok()
 }
 
 /// Why a private key cannot be read, or made.
@@ -237,18 +169,11 @@ mod tests {
         let expected = "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da\
                         085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00";
         assert_eq!(signature[..], hex(expected));
-        assert!(key.public().signed(&[0x72], &signature) && !key.public().signed(&[0x73], &signature));
+        assert!(verify(&key.public(), &[0x72], &signature) && !verify(&key.public(), &[0x73], &signature));
     }
 
     #[test]
     fn what_is_no_key_is_refused() {
-        for text in ["", "ed25519:", "ed25519:AAAA", "rsa:AAAA", "ed25519:!!!"] {
-            assert_eq!(text.parse::<TrustKey>(), Err(KeyError), "{text}");
-        }
-        let key: TrustKey =
-            "ed25519:PUAXw+hDiVqStwqnTRt+vJyYLM8uxJaMwM1V8Sr0Zgw=  the team ".parse().unwrap();
-        assert_eq!(key.name, "the team");
-        assert_eq!(key.to_string(), "ed25519:PUAXw+hDiVqStwqnTRt+vJyYLM8uxJaMwM1V8Sr0Zgw= the team");
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("no.key");
         std::fs::write(&path, "hello").unwrap();

@@ -7,7 +7,7 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `key` | keys: how they are written, read and made |
+//! | `key` | signing keys, and verifying a signature |
 //! | `statement` | what exactly is signed |
 //! | `signature` | the file NAME.sig |
 //! | `policy` | who is trusted, and what becomes of the rest |
@@ -23,9 +23,10 @@ mod signature;
 mod statement;
 
 pub use capabilities::{Capabilities, Difference, NotApproved, Way, differences, upgrade};
-pub use key::{KeyError, KeyFileError, PublicKey, SigningKey, TrustKey};
+pub use key::{KeyFileError, SigningKey};
+pub use muster_base::trust::{KeyError, PublicKey, TrustKey, Unsigned};
 pub use package::{MAX_MANIFEST, Package, PackageError};
-pub use policy::{Source, Standing, Trust, TrustError, Unsigned};
+pub use policy::{Source, Standing, Trust, TrustError};
 pub use signature::{MAX_SIGNATURES, Signature, SignatureError, Signatures};
 pub use statement::Statement;
 pub use statement::sha256;

@@ -1,19 +1,9 @@
 //! Who is trusted, and what becomes of plugins that none of them signed.
 
-use super::key::{PublicKey, TrustKey};
 use super::package::Package;
 use super::signature::{SignatureError, Signatures};
-
-/// What becomes of a plugin that nobody signed who is trusted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unsigned {
-    /// It is refused.
-    Deny,
-    /// It is taken, and the log says so.
-    Warn,
-    /// It is taken. Only a node that is alone may, and only what lies in its own folder.
-    Allow,
-}
+use muster_base::trust::{PublicKey, TrustKey, Unsigned};
+use muster_settings::Settings;
 
 /// Where a plugin comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,6 +85,11 @@ impl Trust {
         };
         let installed = if unsigned == Some(Unsigned::Warn) { Unsigned::Warn } else { Unsigned::Deny };
         Self { keys, unsigned: unsigned.unwrap_or(left_out), installed }
+    }
+
+    /// Returns the policy of a node with these settings.
+    pub fn from_settings(settings: &Settings) -> Self {
+        Self::new(settings.plugins.trust_keys.clone(), settings.plugins.unsigned, settings.is_clustered())
     }
 
     /// Takes what one of `keys` signed; with no key, what anybody signed.

@@ -1,9 +1,10 @@
 //! `NAME.sig`, beside the component: a line with the version, then one line for each signature, its key and itself.
 
-use super::key::{PublicKey, SigningKey};
+use super::key::{SigningKey, verify};
 use super::statement::Statement;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use muster_base::trust::PublicKey;
 use std::fmt;
 
 /// The first line.
@@ -24,7 +25,7 @@ pub struct Signature {
 impl Signature {
     /// Whether it is of this statement.
     pub fn is_of(&self, statement: &Statement) -> bool {
-        self.key.signed(statement.bytes(), &self.bytes)
+        verify(&self.key, statement.bytes(), &self.bytes)
     }
 }
 

@@ -77,7 +77,6 @@ mod version;
 mod wasi;
 mod world;
 
-pub use bounds::Bounds;
 pub use call::Cost;
 pub use candidates::{Asked, Candidate, Candidates, Column, FilterSubscriber};
 pub use engine::MAX_POOL;
@@ -90,11 +89,11 @@ pub use manifest::{
 };
 pub use member_lookup::MemberLookup;
 pub use meter::{Counters, Meter};
+pub use muster_core::host_rule::{HostRule, NotAHost, in_force};
 pub use muster_core::plugin::{
-    Descriptor, FoundMember, LookupAnswer, Outcome, PluginKind, Selection, SettingProblem, Settings, Target,
-    Verdict,
+    Bounds, Descriptor, FoundMember, LookupAnswer, Outcome, PluginKind, Selection, SettingProblem, Settings,
+    Target, Verdict,
 };
-pub use network::{HostRule, NotAHost, in_force};
 pub use push_filter::PushFilter;
 pub use questions::{CheckCall, FilterCall, LookupCall, LookupFiles, LookupNames, ThisNode};
 pub use registry::{PluginInfo, PluginState};

@@ -2,7 +2,7 @@
 
 use crate::{
     PluginError,
-    bounds::{Bounds, Narrowed},
+    bounds::{Bounds, Narrowed, narrow},
     breaker::{Breakers, End, Off, Party},
     engine::Ticker,
     kept::{Kept, Pool},
@@ -120,7 +120,7 @@ impl<W: World> Plugin<W> {
     ) -> Self {
         let asked = manifest.limits.clone();
         let bounds = core.bounds.get(&manifest.plugin.name).copied().unwrap_or_default();
-        let narrowed = bounds.narrow(&mut manifest);
+        let narrowed = narrow(bounds, &mut manifest);
         let permits = Semaphore::new(manifest.limits.in_flight as usize);
         let nothing = Descriptor {
             name: manifest.plugin.name.clone(),

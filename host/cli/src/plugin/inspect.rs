@@ -12,7 +12,7 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
-    let trust = settings(config)?.trust();
+    let trust = Trust::from_settings(&settings(config)?);
     let (_, component, info) = runtime()?.block_on(load_component(plugin))?;
     let signed = Signed::of(plugin, &trust)?;
     print_line(&if json {

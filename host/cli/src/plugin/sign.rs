@@ -58,7 +58,7 @@ impl Trusting {
         let Some(config) = &self.config else { return Ok(Trust::requiring(keys)) };
         let mut settings = Settings::load(config).map_err(usage)?;
         settings.plugins.trust_keys.extend(keys);
-        Ok(settings.trust())
+        Ok(Trust::from_settings(&settings))
     }
 }
 

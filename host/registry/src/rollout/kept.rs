@@ -157,7 +157,7 @@ impl Kept {
                 settings.plugins.directory.as_ref().is_some_and(|folder| one.origin.starts_with(folder))
             };
             let gone = |identity: &Identity| !left.contains(identity) && !all.get(identity).is_some_and(own);
-            let trust = settings.trust();
+            let trust = Trust::from_settings(settings);
             // What the policy of today refuses gives way to what now lies in the folder, which it took: signed later, say.
             let is_refused = |entry: &Entry| {
                 let admitted =
@@ -207,7 +207,7 @@ impl Kept {
     /// # Errors
     /// [`PluginsError`].
     pub fn with_installed(settings: &Settings) -> Result<Vec<Component>, PluginsError> {
-        let (kept, trust) = (Self::load(&settings.node.data_dir)?, settings.trust());
+        let (kept, trust) = (Self::load(&settings.node.data_dir)?, Trust::from_settings(settings));
         plugins::components_with(settings, kept.of_folder(settings)?.own, |all| {
             for (identity, entry) in kept.entries.iter().filter(|(_, one)| one.origin == Origin::Installed) {
                 if let Some(digests) = &entry.active {

@@ -76,7 +76,7 @@ impl Rollouts {
             shared: self.clone(),
             kept,
             limits: settings.plugins.rollout.clone(),
-            trust: settings.trust(),
+            trust: Trust::from_settings(settings),
             filters: settings.filters.clone(),
             lookup: settings.lookup.clone(),
             bundled: bundled.iter().map(plugins::Component::identity).collect(),

@@ -1,6 +1,8 @@
 use super::*;
-use muster_core::network::SPECIAL;
+use ipnet::IpNet;
+use muster_core::network::{SPECIAL, special};
 use proptest::prelude::*;
+use serde::Deserialize;
 use std::net::Ipv4Addr;
 
 fn rules(texts: &[&str]) -> Vec<HostRule> {
@@ -18,57 +20,6 @@ fn ip(text: &str) -> IpAddr {
 
 fn reaches(rule: &str, address: &str) -> bool {
     both(&[rule]).allows(None, ip(address), 443).is_ok()
-}
-
-#[test]
-fn a_rule_is_written_as_it_was_read() {
-    for text in [
-        "auth.example:443",
-        "_x.auth-1.example:1-65534",
-        "10.1.2.3:80",
-        "10.1.0.0/16:8000-8100",
-        "[fd00::1]:80",
-        "[fd00::/8]:*",
-        "0.0.0.0/0:443",
-    ] {
-        assert_eq!(text.parse::<HostRule>().unwrap().to_string(), text);
-    }
-    let same = |text: &str| text.parse::<HostRule>().unwrap().to_string();
-    assert_eq!(same("Auth.Example.:443"), "auth.example:443");
-    assert_eq!(same("[::ffff:10.0.0.0/104]:443"), "10.0.0.0/8:443");
-    assert_eq!(same("[::ffff:10.1.2.3]:443-443"), "10.1.2.3:443");
-}
-
-#[test]
-fn what_is_no_rule_is_refused_with_examples() {
-    for text in [
-        "",
-        "auth.example",
-        ":443",
-        "auth.example:0",
-        "auth.example:70000",
-        "a:9-1",
-        "*:443",
-        "*.example:443",
-        "a b:443",
-        "http://a:443",
-        "fd00::1:443",
-        "[10.0.0.1]:443",
-        "[a]:443",
-        "10.1.2.3/8:443",
-        "10.0.0.0/33:443",
-        "127.1:443",
-        "0x7f000001:443",
-        "a.0x7f:443",
-        "1234:443",
-        ".:443",
-        "a..b:443",
-    ] {
-        let error = text.parse::<HostRule>().unwrap_err().to_string();
-        assert!(error.contains("\"auth.example:443\""), "{text}: {error}");
-    }
-    assert!("10.1.2.3/8:1".parse::<HostRule>().unwrap_err().to_string().contains("beyond the length"));
-    assert!("fd00::1:443".parse::<HostRule>().unwrap_err().to_string().ends_with("IPv6 goes into [ ]"));
 }
 
 #[test]
@@ -145,11 +96,12 @@ fn address() -> impl Strategy<Value = IpAddr> {
     prop_oneof![special, v4, mapped, any::<u128>().prop_map(|bits| IpAddr::V6(bits.into()))]
 }
 
-fn network_around(address: IpAddr, length: u8) -> HostRule {
+fn network_around(address: IpAddr, length: u8) -> (IpNet, HostRule) {
     let address = address.to_canonical();
     let most = if address.is_ipv4() { 32 } else { 128 };
     let net = IpNet::new(address, length.min(most)).unwrap().trunc();
-    HostRule { place: Place::Network(net), low: 1, high: u16::MAX }
+    let text = if address.is_ipv4() { format!("{net}:*") } else { format!("[{net}]:*") };
+    (net, text.parse().unwrap())
 }
 
 proptest! {
@@ -170,9 +122,7 @@ proptest! {
 
     #[test]
     fn a_rule_that_is_wider_than_a_special_place_never_leads_there(at in address(), length in 0_u8..=128) {
-        let rule = network_around(at, length);
-        let Place::Network(net) = &rule.place else { unreachable!() };
-        let net = *net;
+        let (net, rule) = network_around(at, length);
         let allowed = Beyond { requested: vec![rule.clone()], granted: vec![rule.clone()].into() }.allows(None, at, 1).is_ok();
         let expected = special(at.to_canonical()).is_none_or(|special| special.contains(&net));
         prop_assert_eq!(allowed, expected);
@@ -181,7 +131,7 @@ proptest! {
 
     #[test]
     fn what_one_side_lacks_nobody_gets(at in address(), port in 1_u16.., length in 0_u8..=128) {
-        let one = vec![network_around(at, length)];
+        let one = vec![network_around(at, length).1];
         let denied = Beyond { requested: one.clone(), granted: Vec::new().into() }.allows(None, at, port);
         prop_assert!(denied.is_err());
         let denied = Beyond { requested: Vec::new(), granted: one.into() }.allows(None, at, port);
