@@ -1,6 +1,8 @@
 //! What every part of a node needs and none of them is. Knows no protocol and nothing of services.
 
+pub mod atomic_file;
 pub mod clock;
+pub mod date;
 pub mod histogram;
 pub mod incident;
 pub mod logs;

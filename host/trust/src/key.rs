@@ -150,9 +150,7 @@ mod tests {
     /// The second vector of RFC 8032, section 7.1: the key as OpenSSL would write it signs as the RFC says.
     #[test]
     fn rfc_8032_is_followed() {
-        let hex = |text: &str| -> Vec<u8> {
-            (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
-        };
+        let hex = |text: &str| hex::decode(text).unwrap();
         let seed = hex("4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb");
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("rfc.key");

@@ -40,7 +40,7 @@ impl fmt::Debug for Statement {
 
 /// Lower-case hex digits of the digest.
 pub fn sha256(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 #[cfg(test)]

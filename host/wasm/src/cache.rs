@@ -20,13 +20,14 @@
 //! longest ago goes.
 
 use crate::sources::wall_time;
+use muster_base::atomic_file::{self, AtomicFile, Fsync, PRIVATE};
 use sha2::{Digest as _, Sha256};
 use std::{
     collections::HashSet,
     fs::{self, FileTimes},
     io,
     io::{Read as _, Write as _},
-    os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
     time::{SystemTime, UNIX_EPOCH},
@@ -97,14 +98,11 @@ impl Cache {
         let name = file_name(engine, digest);
         let code = component.serialize().map_err(|error| io::Error::other(format!("{error:#}")))?;
         let seal = self.seal(&name, &code);
-        let temporary = self.folder.join(format!("{name}.{}.tmp", std::process::id()));
-        let written = write_private(&temporary, &[&seal, &code])
-            .and_then(|()| fs::rename(&temporary, self.folder.join(&name)))
-            .and_then(|()| fs::File::open(&self.folder)?.sync_all());
-        if written.is_err() {
-            // it may not even exist; what matters is the first error
-            let _ = fs::remove_file(&temporary);
-        }
+        let written = AtomicFile::create(&self.folder.join(&name), PRIVATE).and_then(|mut file| {
+            file.write_all(&seal)?;
+            file.write_all(&code)?;
+            file.commit(Fsync::FileAndDirectory).map(drop)
+        });
         self.grew.store(true, Ordering::Relaxed);
         written
     }
@@ -193,7 +191,7 @@ fn file_name(engine: &Engine, digest: &str) -> String {
     }
     let mut hasher = Into256(Sha256::new_with_prefix(digest));
     std::hash::Hash::hash(&engine.precompile_compatibility_hash(), &mut hasher);
-    format!("{}.cwasm", crate::inspect::hex(&hasher.0.finalize()))
+    format!("{}.cwasm", hex::encode(hasher.0.finalize()))
 }
 
 /// Refuses what another user could have written.
@@ -215,14 +213,6 @@ fn read_private(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn write_private(path: &Path, parts: &[&[u8]]) -> io::Result<()> {
-    let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    for part in parts {
-        file.write_all(part)?;
-    }
-    file.sync_all()
-}
-
 /// The key of the seals; made on first use.
 fn key(path: &Path) -> Result<[u8; 32], CacheError> {
     match read_private(path) {
@@ -240,6 +230,6 @@ fn key(path: &Path) -> Result<[u8; 32], CacheError> {
         .secure_random
         .fill(&mut key)
         .map_err(|_| CacheError::NoRandom)?;
-    write_private(path, &[&key])?;
+    atomic_file::write(path, &key, PRIVATE, Fsync::File)?;
     Ok(key)
 }

@@ -62,7 +62,7 @@ pub fn inspect(wasm: &[u8]) -> Result<Inspection, LoadError> {
         return Err(LoadError::NoWorld { known: known.join(", "), found });
     };
     let world = format!("muster:plugin/{world}@{api}");
-    let sha256 = hex(&Sha256::digest(wasm));
+    let sha256 = hex::encode(Sha256::digest(wasm));
     Ok(Inspection { kind, world, api, imports, exports, size: wasm.len(), sha256 })
 }
 
@@ -140,12 +140,6 @@ fn what_else(wasm: &[u8]) -> Option<&'static str> {
 pub(crate) fn is_supported(api: &str) -> bool {
     let mut numbers = api.split(['.', '-', '+']).map(str::parse::<u64>);
     matches!((numbers.next(), numbers.next()), (Some(Ok(major)), Some(Ok(minor))) if (major, minor) == API)
-}
-
-/// Lower-case hex digits.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    bytes.iter().flat_map(|b| [b >> 4, b & 15]).map(|n| char::from(DIGITS[usize::from(n)])).collect()
 }
 
 #[cfg(test)]

@@ -69,7 +69,7 @@ fn find(bytes: &[u8], form: &[u8]) -> Option<usize> {
 /// The ways in which a protocol is likely to show a text.
 fn forms(value: &str) -> Vec<Vec<u8>> {
     let bytes = value.as_bytes();
-    let hex = crate::inspect::hex(bytes);
+    let hex = hex::encode(bytes);
     let mut forms = vec![bytes.to_vec(), hex.to_uppercase().into_bytes(), hex.into_bytes()];
     let percent: String = bytes
         .iter()

@@ -74,7 +74,7 @@ fn read_below(folder: &Path, name: &str) -> Result<Content, FileError> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(FileError::TooLarge);
     }
-    let stamp = crate::inspect::hex(&Sha256::digest(&bytes)[..16]);
+    let stamp = hex::encode(&Sha256::digest(&bytes)[..16]);
     Ok(Content { bytes, stamp })
 }
 

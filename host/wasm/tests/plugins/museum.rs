@@ -21,7 +21,7 @@ fn root() -> PathBuf {
 
 fn digest(path: &Path) -> String {
     let bytes = fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// The lines of a file that `sha256sum` wrote: paths and digests.
