@@ -3,13 +3,13 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_core::Millis;
 use muster_protocols::access::{SIGNED, Signed};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
-use tempfile::NamedTempFile;
 
 /// What the command line signs with; made anew at each start.
 pub const COMMAND_LINE: &str = "command-line.key";
@@ -30,17 +30,13 @@ pub(crate) fn drawn() -> String {
 /// A key of a machine, and what is kept of it.
 pub(crate) fn new_key() -> (String, String) {
     let key = format!("{OF_MACHINE}{}", drawn());
-    let digest = hex(digest(&SHA256, key.as_bytes()).as_ref());
+    let digest = hex::encode(digest(&SHA256, key.as_bytes()));
     (key, digest)
 }
 
 /// What is kept of a key of a machine; none for a text that is none.
 pub(crate) fn digest_of_key(text: &str) -> Option<String> {
-    text.starts_with(OF_MACHINE).then(|| hex(digest(&SHA256, text.as_bytes()).as_ref()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    text.starts_with(OF_MACHINE).then(|| hex::encode(digest(&SHA256, text.as_bytes())))
 }
 
 /// Writes a file that only its owner can read.
@@ -49,9 +45,7 @@ fn hex(bytes: &[u8]) -> String {
 /// Why it cannot be written.
 pub(crate) fn write(folder: &Path, name: &str, text: &str) -> io::Result<PathBuf> {
     let path = folder.join(name);
-    let mut file = NamedTempFile::new_in(folder)?;
-    writeln!(file, "{text}")?;
-    file.persist(&path)?;
+    atomic_file::write(&path, format!("{text}\n").as_bytes(), PRIVATE, Fsync::Never)?;
     Ok(path)
 }
 
@@ -105,7 +99,7 @@ pub(crate) fn verify(key: &hmac::Key, text: &str, signed: &Signed<'_>, now: Mill
 
 /// What makes the first administrator: the same text on all members, known to who can read a file of any of them.
 pub(crate) fn first(tokens: &hmac::Key) -> String {
-    hex(&hmac::sign(tokens, b"first administrator").as_ref()[..20])
+    hex::encode(&hmac::sign(tokens, b"first administrator").as_ref()[..20])
 }
 
 #[cfg(test)]

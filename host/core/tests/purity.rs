@@ -1,8 +1,8 @@
 //! The rules stay pure: what this crate may depend on is written down here, and nothing else gets in.
 
-/// Each with why a rule may need it: texts that are shared, networks of addresses, ports as text, encoding of what is stored,
+/// Each with why a rule may need it: texts that are shared, digests as text, networks of addresses, ports as text, encoding of what is stored,
 /// error texts, log fields.
-const ALLOWED: [&str; 7] = ["arcstr", "ipnet", "itoa", "serde", "serde_json", "thiserror", "tracing"];
+const ALLOWED: [&str; 8] = ["arcstr", "hex", "ipnet", "itoa", "serde", "serde_json", "thiserror", "tracing"];
 
 #[test]
 fn core_depends_on_nothing_that_does_io() {

@@ -6,6 +6,7 @@ use crate::print_line;
 use http::{Method, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
+use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use serde_json::json;
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, fchown};
@@ -79,19 +80,16 @@ async fn changed(of: &Of, md5: &str) -> Result<(), String> {
 }
 
 fn write(file: &Path, text: &str) -> Result<(), String> {
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let written = tempfile::NamedTempFile::new_in(folder).and_then(|mut new| {
+    let written = AtomicFile::create(file, PRIVATE).and_then(|mut new| {
         if let Ok(old) = std::fs::metadata(file) {
             // The application that reads it is seldom the user that runs this. Only root may give a file away, and the group
             // may still be one of this user's.
-            let _ = fchown(&new, Some(old.uid()), Some(old.gid()))
-                .or_else(|_| fchown(&new, None, Some(old.gid())));
+            let _ = fchown(new.as_file(), Some(old.uid()), Some(old.gid()))
+                .or_else(|_| fchown(new.as_file(), None, Some(old.gid())));
             new.as_file().set_permissions(old.permissions())?;
         }
         new.write_all(text.as_bytes())?;
-        // Or a crash of the machine could leave the name with nothing under it.
-        new.as_file().sync_all()?;
-        new.persist(file).map(drop).map_err(|error| error.error)
+        new.commit(Fsync::File).map(drop)
     });
     written.map_err(|error| format!("{}: {error}", file.display()))
 }

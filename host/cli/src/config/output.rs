@@ -2,6 +2,8 @@
 
 use crate::explain::table;
 use crate::print_line;
+use muster_base::date::format_utc;
+use muster_core::Millis;
 use saphyr::{LoadableYamlNode, Yaml, YamlEmitter};
 use serde_json::Value;
 use std::io::{self, Write};
@@ -61,8 +63,7 @@ pub(crate) fn raw(text: &str) -> Result<(), String> {
 
 /// Milliseconds since 1970, in UTC.
 pub(crate) fn date(millis: &Value) -> String {
-    let at = std::time::UNIX_EPOCH + std::time::Duration::from_millis(millis.as_u64().unwrap_or_default());
-    httpdate::fmt_http_date(at)
+    format_utc(Millis(millis.as_u64().unwrap_or_default()), "%a, %d %b %Y %T GMT")
 }
 
 #[cfg(test)]

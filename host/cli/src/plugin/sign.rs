@@ -2,9 +2,9 @@
 
 use super::{Failure, Found, failed, load_component, locate, usage};
 use crate::{exit, print_line, runtime};
+use muster_base::atomic_file::{self, Fsync};
 use muster_settings::Settings;
 use muster_trust::{Package, PublicKey, Signatures, SigningKey, Statement, Trust, TrustKey};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
@@ -150,15 +150,8 @@ fn trust_key(text: &str) -> Result<TrustKey, Failure> {
 
 /// Writes a file whole or not at all.
 pub(super) fn put(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let unwritten = |error: &dyn std::fmt::Display| failed(format!("{}: {error}", path.display()));
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let mut file = tempfile::Builder::new()
-        .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))
-        .tempfile_in(folder.unwrap_or_else(|| Path::new(".")))
-        .map_err(|error| unwritten(&error))?;
-    file.write_all(bytes).map_err(|error| unwritten(&error))?;
-    file.persist(path).map_err(|error| unwritten(&error))?;
-    Ok(())
+    atomic_file::write(path, bytes, 0o644, Fsync::Never)
+        .map_err(|error| failed(format!("{}: {error}", path.display())))
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

@@ -6,6 +6,7 @@ use super::views::{Basic, Page, tenant};
 use super::{ask, search};
 use crate::syntax::mistake as mistake_in;
 use ::http::StatusCode;
+use muster_base::date::format_utc;
 use muster_core::Millis;
 use muster_core::config::{ConfigKey, Operation, Past};
 use muster_protocols::http::codes;
@@ -15,7 +16,6 @@ use muster_protocols::http::router::Outcome;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// A record of v1 and v2.
@@ -103,29 +103,12 @@ pub(super) fn more(past: &Past, text: Option<&str>) -> String {
 
 /// As JSON libraries of Java write a date, in UTC.
 pub(super) fn date(millis: u64) -> String {
-    let time = humantime_of(millis / 1000);
-    format!("{time}.{:03}+00:00", millis % 1000)
+    format_utc(Millis(millis), "%FT%T%.3f+00:00")
 }
 
 /// `20240504160000`
 pub(super) fn stamp(date: Millis) -> String {
-    humantime_of(date.0 / 1000).replace(|c: char| !c.is_ascii_digit(), "")
-}
-
-/// `2024-05-04T16:00:00`
-fn humantime_of(seconds: u64) -> String {
-    let date = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(seconds));
-    // `Sat, 04 May 2024 16:00:00 GMT`
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let words: Vec<&str> = date.split(' ').collect();
-    match words[..] {
-        [_, day, month, year, time, _] => {
-            let month = MONTHS.iter().position(|known| *known == month).unwrap_or_default() + 1;
-            format!("{year}-{month:02}-{day}T{time}")
-        }
-        _ => date,
-    }
+    format_utc(date, "%Y%m%d%H%M%S")
 }
 
 /// A record of v3.

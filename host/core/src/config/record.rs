@@ -15,11 +15,8 @@ pub struct Md5(pub [u8; 16]);
 impl fmt::Display for Md5 {
     /// Lower-case hex (C-002).
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [0; 32];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
-            pair.copy_from_slice(&[byte >> 4, byte & 0xF].map(|digit| DIGITS[usize::from(digit)]));
-        }
+        hex::encode_to_slice(self.0, &mut text).map_err(|_| fmt::Error)?;
         f.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
@@ -39,10 +36,7 @@ impl FromStr for Md5 {
     type Err = NoMd5;
 
     fn from_str(text: &str) -> Result<Self, NoMd5> {
-        if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return Err(NoMd5);
-        }
-        u128::from_str_radix(text, 16).map(|number| Self(number.to_be_bytes())).map_err(|_| NoMd5)
+        hex::FromHex::from_hex(text).map(Self).map_err(|_| NoMd5)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The last good list on disk, for a start while the source is away.
 
+use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::plugin::FoundMember;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -50,10 +51,7 @@ impl KeptList {
                 metadata: metadata.clone(),
             })
             .collect();
-        let new = self.0.with_extension("json.new");
-        std::fs::write(&new, serde_json::to_vec_pretty(&kept)?)?;
-        std::fs::File::open(&new)?.sync_all()?;
-        std::fs::rename(new, &self.0)
+        atomic_file::write(&self.0, &serde_json::to_vec_pretty(&kept)?, DEFAULT_MODE, Fsync::File)
     }
 }
 

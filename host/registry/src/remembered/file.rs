@@ -3,6 +3,7 @@
 //! A line that was cut off by the end of the process, or damaged, costs that list alone.
 
 use crate::naming::PublishedService;
+use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
 use muster_core::{Instance, Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -138,15 +139,11 @@ impl ListFile {
     fn make(&mut self, all: &[Arc<PublishedService>]) -> io::Result<File> {
         (self.bytes, self.current) = (0, 0);
         self.kept.clear();
-        let new = self.path.with_extension("new");
-        let mut out = BufWriter::new(File::create(&new)?);
+        let mut out = BufWriter::new(AtomicFile::create(&self.path, DEFAULT_MODE)?);
         out.write_all(HEAD.as_bytes())?;
         out.write_all(b"\n")?;
         self.lines(&mut out, all)?;
-        let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
-        file.sync_all()?;
-        std::fs::rename(new, &self.path)?;
-        Ok(file)
+        out.into_inner().map_err(io::IntoInnerError::into_error)?.commit(Fsync::File)
     }
 
     fn append(&mut self, file: File, all: &[Arc<PublishedService>]) -> io::Result<File> {

@@ -52,6 +52,7 @@ impl DataDir {
         let mut lock = lock.map_err(unusable)?;
         taken(path, &mut lock, File::try_lock)?;
         sign(&mut lock).map_err(unusable)?;
+        muster_base::atomic_file::remove_leftovers(path);
         Ok(Self { path: path.to_owned(), lock })
     }
 

@@ -1,6 +1,7 @@
 //! How others learn that the node is ready, and where: a line, and a file that holds it while it is true.
 
 use super::error::StartError;
+use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -21,8 +22,7 @@ impl ReadyFile {
 
     /// Writes it as a whole: who finds the file finds the line.
     pub(super) fn write(&self, line: &str) -> Result<(), StartError> {
-        let new = self.0.with_extension("ready.new");
-        let written = fs::write(&new, format!("{line}\n")).and_then(|()| fs::rename(new, &self.0));
+        let written = atomic_file::write(&self.0, format!("{line}\n").as_bytes(), DEFAULT_MODE, Fsync::Never);
         written.map_err(|source| StartError::File { path: self.0.clone(), source })
     }
 
