@@ -1,27 +1,33 @@
-//! Waiting for what a server does in its own time.
+//! Deadlines and polling.
 
 use anyhow::Context;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-/// How often it is looked for what is awaited. Part of every time that is measured by looking.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
-/// What is awaited comes by then, or the benchmark fails.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Limit for anything that a server should do promptly. It detects a hang, not a slow machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits until `look` says yes.
-///
-/// # Errors
-/// Those of `look`; or it never does.
+/// Runs `work`, and fails if it hangs.
+pub(crate) async fn in_time<T>(
+    what: &str,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    timeout(TIMEOUT, work).await.with_context(|| format!("timed out waiting for {what}"))?
+}
+
+/// Polls `condition` with backoff until it returns true or an error.
 pub(crate) async fn eventually(
     what: &str,
-    mut look: impl AsyncFnMut() -> anyhow::Result<bool>,
+    mut condition: impl AsyncFnMut() -> anyhow::Result<bool>,
 ) -> anyhow::Result<()> {
-    let looking = async {
-        while !look().await? {
-            sleep(LOOK_EVERY).await;
+    in_time(what, async {
+        let mut interval = Duration::from_millis(1);
+        while !condition().await? {
+            sleep(interval).await;
+            interval = MAX_POLL_INTERVAL.min(interval * 2);
         }
         Ok(())
-    };
-    tokio::time::timeout(PATIENCE, looking).await.with_context(|| format!("not in time: {what}"))?
+    })
+    .await
 }

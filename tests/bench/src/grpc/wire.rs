@@ -1,22 +1,20 @@
-//! HTTP/2 as far as a gRPC client needs it, written by hand so that it costs little beside the server: requests are
-//! bytes made once, headers of replies are not decoded, what must be answered (settings, pings) is.
+//! A minimal HTTP/2 client for gRPC, written by hand so that it costs little next to the server.
+//!
+//! Requests are encoded once, response headers are not decoded, and settings and pings are acknowledged.
 
 use anyhow::Context;
 use bytes::{Buf, Bytes, BytesMut};
 use std::net::SocketAddr;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// How long a connection may take.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Bytes received after which the window of the connection is opened again.
 const REOPEN: u32 = 1 << 30;
-/// The window that every transport gets: the largest.
+/// The receive window: the maximum.
 const WINDOW: u32 = (1 << 31) - 1;
-/// What the protocol gives a connection before that.
+/// The protocol's initial window.
 const FIRST_WINDOW: u32 = 65_535;
-/// Largest frame without asking. Source: RFC 9113, SETTINGS_MAX_FRAME_SIZE.
+/// Default maximum frame size. Source: RFC 9113, SETTINGS_MAX_FRAME_SIZE.
 const FRAME: usize = 16_384;
 
 /// Frame types and flags. Source: RFC 9113, section 6.
@@ -31,11 +29,6 @@ const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
-/// The two methods. Source: Nacos `nacos_grpc_service.proto`.
-pub(crate) const UNARY: &str = "/Request/request";
-/// See [`UNARY`].
-pub(crate) const STREAM: &str = "/BiRequestStream/requestBiStream";
-
 /// One HTTP/2 connection.
 #[derive(Debug)]
 pub(crate) struct Transport {
@@ -46,24 +39,21 @@ pub(crate) struct Transport {
     unreturned: u32,
 }
 
-/// What came.
+/// A received frame.
 #[derive(Debug)]
 pub(crate) enum Frame {
-    /// a piece of a message
+    /// Part of a message.
     Data(u32, Bytes),
-    /// the end of a reply
+    /// The end of a response.
     End(u32),
-    /// the server has closed
+    /// The server closed the connection.
     Closed,
 }
 
 impl Transport {
-    /// Connects; settings are on their way when it answers.
-    ///
-    /// # Errors
-    /// Nobody listens.
+    /// Connects. The preface is sent with the first request.
     pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<Self> {
-        let socket = tokio::time::timeout(PATIENCE, TcpStream::connect(address)).await??;
+        let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         let mut settings = vec![0, 2, 0, 0, 0, 0, 0, 4];
@@ -73,7 +63,7 @@ impl Transport {
         Ok(Self { socket, received: BytesMut::new(), out, next: 1, unreturned: 0 })
     }
 
-    /// Begins a request of one framed message. `last`: there will be no other.
+    /// Opens a stream with one framed message; `last` also ends the request.
     pub(crate) fn open(&mut self, path: &str, message: &[u8], last: bool) -> u32 {
         let stream = self.next;
         self.next += 2;
@@ -91,10 +81,7 @@ impl Transport {
         }
     }
 
-    /// Writes what was added.
-    ///
-    /// # Errors
-    /// The connection is broken.
+    /// Writes the queued frames.
     pub(crate) async fn flush(&mut self) -> anyhow::Result<()> {
         if !self.out.is_empty() {
             self.socket.write_all(&self.out).await?;
@@ -103,13 +90,10 @@ impl Transport {
         Ok(())
     }
 
-    /// The next frame that matters. May be cancelled while it waits for the server.
-    ///
-    /// # Errors
-    /// The connection is broken, or the server says that this client is.
+    /// Returns the next frame that concerns a stream. Can be cancelled while it waits for the server.
     pub(crate) async fn frame(&mut self) -> anyhow::Result<Frame> {
         loop {
-            while let Some((kind, flags, stream, payload)) = self.whole() {
+            while let Some((kind, flags, stream, payload)) = self.split_frame() {
                 match kind {
                     DATA => {
                         self.unreturned += u32::try_from(payload.len())?;
@@ -132,7 +116,7 @@ impl Transport {
         }
     }
 
-    fn whole(&mut self) -> Option<(u8, u8, u32, Bytes)> {
+    fn split_frame(&mut self) -> Option<(u8, u8, u32, Bytes)> {
         let [a, b, c, kind, flags, rest @ ..] = self.received.get(..9)?.first_chunk::<9>()?;
         let length = u32::from_be_bytes([0, *a, *b, *c]) as usize;
         let (kind, flags, stream) = (*kind, *flags, u32::from_be_bytes(*rest) & 0x7fff_ffff);
@@ -150,30 +134,27 @@ impl Transport {
         }
     }
 
-    /// Makes a unary call and reads its reply: how many bytes, and the first piece of it.
-    ///
-    /// # Errors
-    /// The reply is none, or not one that holds `wanted` in its first piece.
-    pub(crate) async fn call(&mut self, message: &[u8], wanted: &[u8]) -> anyhow::Result<usize> {
-        let call = self.open(UNARY, message, true);
+    /// Makes a unary call and returns the response message. Data of other streams goes to `other`.
+    pub(crate) async fn call(
+        &mut self,
+        path: &str,
+        message: &[u8],
+        mut other: impl FnMut(&[u8]),
+    ) -> anyhow::Result<Bytes> {
+        let call = self.open(path, message, true);
         self.flush().await?;
-        let (mut length, mut start) = (0, BytesMut::new());
+        let mut response = Messages::default();
         loop {
             match self.frame().await? {
-                Frame::Data(stream, data) if stream == call => {
-                    length += data.len();
-                    if start.len() < 256 {
-                        start.extend_from_slice(&data[..data.len().min(256)]);
-                    }
-                }
+                Frame::Data(stream, data) if stream == call => response.extend(&data),
+                Frame::Data(_, data) => other(&data),
                 Frame::End(stream) if stream == call => break,
-                Frame::Closed => anyhow::bail!("closed in the middle of a call"),
-                _ => {}
+                Frame::End(_) | Frame::Closed => {
+                    anyhow::bail!("the connection closed during a call of {path}")
+                }
             }
         }
-        let found = super::payload::find(&start, wanted).is_some();
-        anyhow::ensure!(found, "answered {:?}", String::from_utf8_lossy(&start));
-        Ok(length)
+        response.pop().with_context(|| format!("{path} returned an error status"))
     }
 }
 
@@ -184,7 +165,7 @@ fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// The headers of a request, without the table that both sides would have to keep.
+/// Encodes request headers without the dynamic table.
 /// Source: RFC 7541, appendix A (static indices) and section 6.2.2 (literals).
 fn head(path: &str) -> Vec<u8> {
     let mut head = vec![0x83, 0x86];
@@ -201,60 +182,41 @@ fn head(path: &str) -> Vec<u8> {
     head
 }
 
-/// Puts the messages of a stream together again.
+/// Encodes `message` with the five-byte prefix of gRPC.
+pub(crate) fn framed(message: &impl prost::Message) -> Bytes {
+    let length = u32::try_from(message.encoded_len()).unwrap_or(u32::MAX);
+    [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()].concat().into()
+}
+
+/// Reassembles the messages of a stream.
 #[derive(Debug, Default)]
 pub(crate) struct Messages(BytesMut);
 
 impl Messages {
-    /// Takes a piece; the messages that are complete now, without their five bytes.
-    ///
-    /// # Errors
-    /// A message that is compressed.
-    pub(crate) fn take(&mut self, piece: &[u8]) -> anyhow::Result<Vec<Bytes>> {
-        self.0.extend_from_slice(piece);
-        let mut complete = Vec::new();
-        while let Some([flag, length @ ..]) = self.0.first_chunk::<5>() {
-            anyhow::ensure!(*flag == 0, "a compressed message");
-            let length = u32::from_be_bytes(*length) as usize;
-            if self.0.len() < 5 + length {
-                break;
-            }
-            self.0.advance(5);
-            complete.push(self.0.split_to(length).freeze());
-        }
-        if self.0.is_empty() {
-            self.0 = BytesMut::new();
-        }
-        Ok(complete)
+    pub(crate) fn extend(&mut self, data: &[u8]) {
+        self.0.extend_from_slice(data);
     }
-}
 
-/// The kind of a message, from its first bytes.
-///
-/// # Errors
-/// It has none.
-pub(crate) fn kind(message: &[u8]) -> anyhow::Result<&str> {
-    // field 2: metadata, of which field 3 is the type
-    let [0x12, _, 0x1a, length, rest @ ..] = message else {
-        anyhow::bail!("not a payload: {:?}", String::from_utf8_lossy(&message[..message.len().min(100)]));
-    };
-    Ok(std::str::from_utf8(rest.get(..usize::from(*length)).context("no type")?)?)
+    /// Returns the next complete message, without its prefix.
+    pub(crate) fn pop(&mut self) -> Option<Bytes> {
+        let [_compressed, length @ ..] = self.0.first_chunk::<5>()?;
+        let end = 5 + u32::from_be_bytes(*length) as usize;
+        (self.0.len() >= end).then(|| self.0.split_to(end).freeze().slice(5..))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::payload::Payload;
 
     #[test]
-    fn messages_are_put_together() {
-        let one = Payload::new("NotifySubscriberRequest", "{}").framed();
+    fn messages_are_reassembled_across_frames() {
+        let one = framed(&"content".to_owned());
         let both = [&one[..], &one[..]].concat();
         let mut messages = Messages::default();
-        assert!(messages.take(&both[..7]).unwrap().is_empty());
-        let complete = messages.take(&both[7..]).unwrap();
-        assert_eq!(complete, [one.slice(5..), one.slice(5..)]);
-        assert_eq!(kind(&complete[0]).unwrap(), "NotifySubscriberRequest");
-        assert!(kind(b"nothing").is_err());
+        messages.extend(&both[..7]);
+        assert_eq!(messages.pop(), None);
+        messages.extend(&both[7..]);
+        assert_eq!([(); 3].map(|()| messages.pop()), [Some(one.slice(5..)), Some(one.slice(5..)), None]);
     }
 }

@@ -1,0 +1,125 @@
+//! CPU time of the bundled health checks against native code, with and without the verdict cache.
+
+use crate::check_target::{self, Protocol};
+use crate::context::Context;
+use crate::process::{CpuTime, Server};
+use crate::report::Series;
+use crate::stats::{Round, alternate};
+use anyhow::Context as _;
+use bytes::Bytes;
+use clap::ValueEnum;
+use muster_core::plugin::{Outcome, Target};
+use muster_wasm::{CheckCall, HealthCheck, HostOptions, Manifest, PluginHost};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::{Handle, Runtime};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+const SLICE: Duration = Duration::from_millis(100);
+const SLICES_PER_ROUND: usize = 5;
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) fn run(context: &mut Context) -> anyhow::Result<()> {
+    // A host has one version of a plugin, so each setting needs its own. Hosts cannot be dropped in async code.
+    let host = || PluginHost::new(HostOptions { guest_threads: 1, ..HostOptions::default() });
+    let (cached, uncached, runtime) = (host()?, host()?, Runtime::new()?);
+    for &protocol in Protocol::value_variants() {
+        runtime.block_on(compare(context, protocol, &cached, &uncached))?;
+    }
+    Ok(())
+}
+
+async fn compare(
+    context: &mut Context,
+    protocol: Protocol,
+    cached: &PluginHost,
+    uncached: &PluginHost,
+) -> anyhow::Result<()> {
+    let name = protocol.plugin();
+    let mut checkers = [
+        Checker { protocol, plugin: None, runtime: cached.guest_runtime() },
+        Checker::load(cached, protocol, true).await?,
+        Checker::load(uncached, protocol, false).await?,
+    ];
+    let mut command = context.cores.command(&std::env::current_exe()?);
+    let target = Server::start("check target", command.args(["check-target", name]))?;
+    let slices = context.rounds * context.size(SLICES_PER_ROUND, 1);
+    let samples =
+        alternate(&mut checkers, slices, async |checker| checker.cpu_us(target.http.port()).await).await?;
+    let series = |side: usize| Series::new(samples[side].clone(), "µs CPU");
+    for (side, cache) in [(1, "with"), (2, "without")] {
+        let row = format!("`{name}` check {cache} the verdict cache");
+        context.report.compare(&row, &series(side), &[("native code", series(0))])?;
+    }
+    Ok(())
+}
+
+#[derive(Clone)]
+struct Checker {
+    protocol: Protocol,
+    /// `None` for native code.
+    plugin: Option<HealthCheck>,
+    runtime: Handle,
+}
+
+impl Checker {
+    /// Loads a bundled plugin with `pure` overridden.
+    async fn load(host: &PluginHost, protocol: Protocol, pure: bool) -> anyhow::Result<Self> {
+        let name = protocol.plugin();
+        let bundled = muster_plugins_bundle::plugins().iter().find(|plugin| plugin.name == name);
+        let bundled = bundled.with_context(|| format!("{name} is not bundled"))?;
+        let mut manifest = Manifest::parse(bundled.manifest)?;
+        manifest.instances.pure = pure;
+        // On a busy machine, time spent descheduled would count against the default limit.
+        manifest.limits.cpu = Some(CHECK_TIMEOUT);
+        host.load(Bytes::from_static(bundled.wasm), manifest).await?;
+        let plugin = host.health_check(name).with_context(|| format!("{name} is not loaded"))?;
+        Ok(Self { protocol, plugin: Some(plugin), runtime: host.guest_runtime() })
+    }
+
+    /// Checks all addresses of the target concurrently for one slice; returns this process's CPU time per check.
+    async fn cpu_us(&self, port: u16) -> anyhow::Result<f64> {
+        let (cpu, start) = (CpuTime::now(std::process::id())?, Instant::now());
+        let mut workers = JoinSet::new();
+        for address in check_target::addresses(port) {
+            workers.spawn_on(self.clone().check_until(address, start + SLICE), &self.runtime);
+        }
+        let checks = workers.join_all().await.into_iter().sum::<anyhow::Result<usize>>()?;
+        Ok(Round::new(checks, start.elapsed(), cpu.elapsed()?).cpu_us)
+    }
+
+    async fn check_until(self, address: SocketAddr, end: Instant) -> anyhow::Result<usize> {
+        let (call, mut checks) = (call(address), 0);
+        while checks == 0 || Instant::now() < end {
+            if let Some(plugin) = &self.plugin {
+                let verdict = plugin.check_here(call.clone()).await.result?;
+                anyhow::ensure!(verdict.outcome == Outcome::Passed, "{}: {}", verdict.code, verdict.message);
+            } else {
+                timeout(CHECK_TIMEOUT, self.protocol.check(address)).await??;
+            }
+            checks += 1;
+        }
+        Ok(checks)
+    }
+}
+
+fn call(address: SocketAddr) -> CheckCall {
+    let target = Target {
+        address: address.ip().to_string(),
+        port: address.port(),
+        namespace: "public".into(),
+        group: "DEFAULT_GROUP".into(),
+        service: "orders".into(),
+        cluster: "DEFAULT".into(),
+        metadata: vec![("zone".into(), "az-1".into())],
+    };
+    CheckCall {
+        target: target.into(),
+        reach: address,
+        settings: Arc::default(),
+        deadline: CHECK_TIMEOUT,
+        trace: false,
+    }
+}

@@ -1,0 +1,159 @@
+//! A node whose persistent instances are checked by a test plugin named `guest`.
+
+use crate::context::Context;
+use crate::http1::fetch;
+use crate::load::{Load, Protocol};
+use crate::metrics::Metrics;
+use crate::node::temp_dir;
+use crate::process::Server;
+use crate::requests::{address, encode, request, with_body};
+use crate::wait::eventually;
+use anyhow::Context as _;
+use muster_trust::Statement;
+use serde_json::Value;
+use std::time::Duration;
+use tempfile::TempDir;
+
+const MANIFEST: &str =
+    "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[limits]\ncpu = \"10s\"\n[grants]\ndial = true\n";
+const LATENESS: &str = "muster_check_lateness_seconds";
+
+/// Rollouts advance by the number of checks alone, and no timeout is close enough for a slow machine to reach it.
+const SETTINGS: &str = r#"
+first-delay = "0s"
+timeout = "60s"
+fall = 1
+max-in-flight-per-host = 512
+[plugins]
+directory = "plugins"
+unsigned = "warn"
+[plugins.rollout]
+shadow-share = 0.2
+shadow-runs = 50
+shadow-time = "0s"
+canary-runs = 20
+canary-time = "0s"
+probation = "100ms"
+slack = "60s"
+"#;
+
+pub(super) struct GuestNode {
+    pub(super) server: Server,
+    /// Time between two checks of one instance.
+    pub(super) interval: Duration,
+    _dir: TempDir,
+}
+
+impl GuestNode {
+    /// Starts a node with the test plugin `component` as `guest`.
+    pub(super) fn start(context: &Context, component: &str) -> anyhow::Result<Self> {
+        let (seconds, dir) = (context.size(5, 1), temp_dir()?);
+        let plugins = dir.path().join("plugins");
+        std::fs::create_dir(&plugins)?;
+        std::fs::write(plugins.join("guest.wasm"), muster_test_guests::component(component))?;
+        std::fs::write(plugins.join("guest.toml"), MANIFEST)?;
+        let intervals =
+            ["min-interval", "max-interval", "first-spread"].map(|key| format!("{key} = \"{seconds}s\""));
+        let server = context.nodes.start(&dir, &format!("[health]\n{}{SETTINGS}", intervals.join("\n")))?;
+        Ok(Self { server, interval: Duration::from_secs(seconds), _dir: dir })
+    }
+
+    /// Installs `component` as the next version and waits until it is active.
+    pub(super) async fn install(&self, component: &str) -> anyhow::Result<()> {
+        let wasm = muster_test_guests::component(component);
+        let digest = Statement::of(&wasm, MANIFEST.as_bytes()).digest();
+        let query = format!("manifest={}&approve={}", encode(MANIFEST), encode(&digest));
+        let path = format!("/nacos/v3/admin/muster/plugins/install?{query}");
+        fetch(self.server.http, &with_body("POST", &path, "application/wasm", &wasm)).await?;
+        eventually("a rollout", async || {
+            let versions = self.admin("plugins/versions?name=guest").await?;
+            let guest = versions.get(0).context("the plugin is not listed")?;
+            anyhow::ensure!(guest["failed"].is_null(), "a good version was rolled back: {guest}");
+            let stage = &guest["rollout"]["stage"];
+            Ok(stage.is_null() || stage == "probation")
+        })
+        .await
+    }
+
+    /// Returns the data of a `GET` from Muster's admin API.
+    pub(super) async fn admin(&self, path: &str) -> anyhow::Result<Value> {
+        let body =
+            fetch(self.server.http, &request("GET", &format!("/nacos/v3/admin/muster/{path}"))).await?;
+        Ok(serde_json::from_slice::<Value>(&body)?["data"].take())
+    }
+
+    /// Registers `services` services of `size` instances, checked at `check_port`, and waits until all are scheduled.
+    pub(super) async fn register(&self, services: usize, size: usize, check_port: u16) -> anyhow::Result<()> {
+        let checker = encode(r#"{"type":"guest"}"#);
+        let check = format!(
+            "clusterName=DEFAULT&checkPort={check_port}&useInstancePort4Check=false&healthChecker={checker}"
+        );
+        let create =
+            |service| request("POST", &format!("/nacos/v1/ns/service?serviceName={}", name(service)));
+        let select =
+            |service| request("PUT", &format!("/nacos/v1/ns/cluster?serviceName={}&{check}", name(service)));
+        let register = |index| {
+            request(
+                "POST",
+                &format!("/nacos/v1/ns/instance?{}&ephemeral=false", instance(index / size, index % size)),
+            )
+        };
+        for requests in [
+            (0..services).map(create).collect(),
+            (0..services).map(select).collect(),
+            (0..services * size).map(register).collect(),
+        ] {
+            Load::new(&self.server, Protocol::Http, 64, requests, "ok").send_all().await?;
+        }
+        eventually("all targets to be scheduled", async || {
+            Ok(Metrics::scrape(&self.server).await?.get("muster_check_targets")? >= (services * size) as f64)
+        })
+        .await
+    }
+
+    pub(super) async fn lateness(&self) -> anyhow::Result<Lateness> {
+        Ok(Lateness(Metrics::scrape(&self.server).await?.buckets(LATENESS)?))
+    }
+}
+
+/// Returns the name of a service.
+pub(super) fn name(service: usize) -> String {
+    format!("checked-{service}")
+}
+
+/// Returns the query that identifies an instance. The instances of the first service are at 127.0.0.1.
+pub(super) fn instance(service: usize, index: usize) -> String {
+    format!("serviceName={}&ip={}&port={}", name(service), address(service), index + 1)
+}
+
+/// A histogram of how late checks started: upper bounds in seconds, and cumulative counts.
+pub(super) struct Lateness(Vec<(f64, f64)>);
+
+impl Lateness {
+    pub(super) fn since(&self, earlier: &Self) -> Self {
+        Self(self.0.iter().zip(&earlier.0).map(|(now, then)| (now.0, now.1 - then.1)).collect())
+    }
+
+    pub(super) fn checks(&self) -> f64 {
+        self.0.last().map_or(0.0, |bucket| bucket.1)
+    }
+
+    /// Returns the percentage of checks that started at most 100 ms late.
+    pub(super) fn percent_on_time(&self) -> f64 {
+        let on_time = self.0.iter().rfind(|bucket| bucket.0 <= 0.1).map_or(f64::NAN, |bucket| bucket.1);
+        on_time / self.checks() * 100.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lateness_counts_only_the_checks_between_two_scrapes() {
+        let histogram =
+            |counts: [f64; 4]| Lateness([0.05, 0.1, 0.2, f64::INFINITY].into_iter().zip(counts).collect());
+        let window = histogram([20.0, 40.0, 45.0, 50.0]).since(&histogram([10.0; 4]));
+        assert_eq!((window.checks(), window.percent_on_time()), (40.0, 75.0));
+    }
+}

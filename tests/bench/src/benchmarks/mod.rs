@@ -1,0 +1,60 @@
+//! The benchmarks, one per file.
+
+mod access;
+mod checks;
+mod guest;
+mod http;
+mod memory;
+mod notify;
+mod publish;
+mod restart;
+mod swap;
+mod targets;
+
+use crate::context::Context;
+use tokio::runtime::{Builder, Runtime};
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum Benchmark {
+    /// Lists, configuration reads, heartbeats and registrations
+    Http,
+    /// Durable publishes by 64 writers
+    Publish,
+    /// Time until subscribers and listeners are notified
+    Notify,
+    /// Bundled health checks against native code
+    Checks,
+    /// Heap memory per instance, connection and configuration
+    Memory,
+    /// Concurrent logins after a start
+    Access,
+    /// All clients reconnect to a node that was killed
+    Restart,
+    /// Lateness of checks with many targets
+    Targets,
+    /// Rollouts of a health check plugin under load
+    Swap,
+}
+
+impl Benchmark {
+    /// The benchmarks in the table of the benchmark page.
+    pub(crate) const DEFAULT: [Self; 5] =
+        [Self::Http, Self::Publish, Self::Notify, Self::Checks, Self::Memory];
+
+    pub(crate) fn run(self, context: &mut Context) -> anyhow::Result<()> {
+        match self {
+            Self::Http => Runtime::new()?.block_on(http::run(context)),
+            Self::Publish => Runtime::new()?.block_on(publish::run(context)),
+            // With more threads, every notification would wake the waiting one, and count as the server's time.
+            Self::Notify => {
+                Builder::new_current_thread().enable_all().build()?.block_on(notify::run(context))
+            }
+            Self::Checks => checks::run(context),
+            Self::Memory => Runtime::new()?.block_on(memory::run(context)),
+            Self::Access => Runtime::new()?.block_on(access::run(context)),
+            Self::Restart => Runtime::new()?.block_on(restart::run(context)),
+            Self::Targets => Runtime::new()?.block_on(targets::run(context)),
+            Self::Swap => Runtime::new()?.block_on(swap::run(context)),
+        }
+    }
+}

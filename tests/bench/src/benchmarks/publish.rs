@@ -1,0 +1,96 @@
+//! Durable publishes, against etcd and r-nacos.
+
+use crate::context::Context;
+use crate::grpc::{etcd, payload};
+use crate::http1::fetch;
+use crate::load::{Load, Protocol};
+use crate::metrics::Metrics;
+use crate::node::temp_dir;
+use crate::process::Server;
+use crate::report::Series;
+use crate::requests;
+use crate::stats::alternate;
+use std::time::Duration;
+
+const WRITERS: usize = 64;
+/// A multiple of the writers, so that one writer makes all changes to a key, in order.
+const KEYS: usize = WRITERS * 64;
+const CONTENT_BYTES: usize = 256;
+const FSYNCS: &str = "muster_raft_fsyncs_total";
+
+pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
+    let dir = temp_dir()?;
+    let node = context.nodes.start(&dir, "")?;
+    let r_nacos = context.peers.r_nacos(context.cores, &dir).await?;
+    let etcd = context.peers.etcd(context.cores, &dir).await?;
+    let mut sides = Vec::new();
+    for protocol in [Protocol::Http, Protocol::NacosGrpc] {
+        sides.extend(std::iter::once(&node).chain(&r_nacos).map(|server| (server, protocol)));
+    }
+    sides.extend(etcd.iter().map(|server| (server, Protocol::EtcdPut)));
+
+    // Long enough to include the work that servers defer, such as flushes and snapshots.
+    let duration = Duration::from_millis(context.size(2_000, 200));
+    let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol)).collect();
+    let rounds = alternate(&mut loads, context.rounds, async |load| {
+        if load.server != node.name {
+            return load.round(duration).await;
+        }
+        let before = Metrics::scrape(&node).await?.get(FSYNCS)?;
+        let round = load.round(duration).await?;
+        anyhow::ensure!(Metrics::scrape(&node).await?.get(FSYNCS)? > before, "publishes were not synced");
+        Ok(round)
+    })
+    .await?;
+    for &(server, protocol) in &sides {
+        read_back(server, protocol).await?;
+    }
+
+    for (protocol, name) in [(Protocol::Http, "HTTP"), (Protocol::NacosGrpc, "gRPC")] {
+        let series: Vec<_> = sides
+            .iter()
+            .zip(&rounds)
+            .filter(|((_, used), _)| *used == protocol || *used == Protocol::EtcdPut)
+            .map(|((server, _), rounds)| (server.name, Series::rates(rounds)))
+            .collect();
+        context.report.compare(
+            &format!("durable publish over {name}, {WRITERS} writers"),
+            &series[0].1,
+            &series[1..],
+        )?;
+    }
+    Ok(())
+}
+
+fn key(protocol: Protocol, index: usize) -> String {
+    format!("{protocol:?}-{index}")
+}
+
+/// Every key alternates between these, so that each publish is a change.
+fn contents() -> [String; 2] {
+    ["a", "b"].map(|letter| letter.repeat(CONTENT_BYTES))
+}
+
+fn load(server: &Server, protocol: Protocol) -> Load {
+    let (encode, expected): (fn(&str, &str) -> _, _) = match protocol {
+        Protocol::Http => (requests::publish, "true"),
+        Protocol::NacosGrpc => (payload::publish, "ConfigPublishResponse"),
+        // A failed call has no response message at all.
+        Protocol::EtcdPut => (etcd::put, ""),
+    };
+    let writes = |content: String| (0..KEYS).map(move |index| encode(&key(protocol, index), &content));
+    Load::new(server, protocol, WRITERS, contents().into_iter().flat_map(writes).collect(), expected)
+}
+
+/// Checks the first key of every writer.
+async fn read_back(server: &Server, protocol: Protocol) -> anyhow::Result<()> {
+    for key in (0..WRITERS).map(|index| key(protocol, index)) {
+        let stored = match protocol {
+            Protocol::EtcdPut => etcd::get(server.grpc, &key).await?.unwrap_or_default(),
+            Protocol::Http | Protocol::NacosGrpc => fetch(server.http, &requests::read_config(&key)).await?,
+        };
+        let is_written = contents().iter().any(|content| content.as_bytes() == stored);
+        anyhow::ensure!(is_written, "{} returns \"{}\" for {key}", server.name, stored.escape_ascii());
+    }
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! The state that all benchmarks of a run share.
+
+use crate::cores::Cores;
+use crate::node::Nodes;
+use crate::peers::Peers;
+use crate::report::Report;
+
+/// File descriptors that a process needs besides its client connections.
+const RESERVED_FILES: usize = 500;
+
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) nodes: Nodes,
+    pub(crate) peers: Peers,
+    pub(crate) cores: Cores,
+    /// The open file limit of this process and its children.
+    pub(crate) open_files: usize,
+    pub(crate) quick: bool,
+    pub(crate) rounds: usize,
+    pub(crate) report: Report,
+}
+
+impl Context {
+    /// Returns `full`, or `quick` in a quick run.
+    pub(crate) fn size<T>(&self, full: T, quick: T) -> T {
+        if self.quick { quick } else { full }
+    }
+
+    /// Returns the number of connections that fit within the open file limit.
+    pub(crate) fn max_connections(&self) -> usize {
+        self.open_files.saturating_sub(RESERVED_FILES).max(1)
+    }
+}

@@ -1,0 +1,36 @@
+//! Reads a node's Prometheus metrics.
+
+use crate::http1::fetch;
+use crate::process::Server;
+use crate::requests::request;
+use anyhow::Context;
+
+/// One scrape.
+#[derive(Debug)]
+pub(crate) struct Metrics(String);
+
+impl Metrics {
+    pub(crate) async fn scrape(node: &Server) -> anyhow::Result<Self> {
+        Ok(Self(String::from_utf8(fetch(node.http, &request("GET", "/metrics")).await?)?))
+    }
+
+    /// Returns a metric that has no labels.
+    pub(crate) fn get(&self, name: &str) -> anyhow::Result<f64> {
+        let value = self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.with_context(|| format!("the node has no metric {name}"))?.parse()?)
+    }
+
+    /// Fails unless the gauge `name` equals `expected`.
+    pub(crate) fn ensure(&self, name: &str, expected: usize) -> anyhow::Result<()> {
+        let value = self.get(name)?;
+        anyhow::ensure!(value == expected as f64, "{name} is {value}, expected {expected}");
+        Ok(())
+    }
+
+    /// Returns the upper bound and the cumulative count of each bucket of a histogram that has no other labels.
+    pub(crate) fn buckets(&self, name: &str) -> anyhow::Result<Vec<(f64, f64)>> {
+        let prefix = format!("{name}_bucket{{le=\"");
+        let buckets = self.0.lines().filter_map(|line| line.strip_prefix(&prefix)?.split_once("\"} "));
+        buckets.map(|(bound, count)| Ok((bound.parse()?, count.parse()?))).collect()
+    }
+}

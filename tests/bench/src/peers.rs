@@ -1,0 +1,97 @@
+//! Starts the servers that Muster is compared with, on loopback only.
+
+use crate::cores::Cores;
+use crate::grpc::etcd;
+use crate::process::{Process, Server, locate, output};
+use crate::wait::eventually;
+use crate::{http1, requests};
+use anyhow::Context;
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+/// The binaries of the peers that the user gave.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    r_nacos: Option<PathBuf>,
+    etcd: Option<PathBuf>,
+}
+
+impl Peers {
+    pub(crate) fn new(r_nacos: Option<PathBuf>, etcd: Option<PathBuf>) -> anyhow::Result<Self> {
+        let locate = |path: Option<PathBuf>| path.as_deref().map(locate).transpose();
+        Ok(Self { r_nacos: locate(r_nacos)?, etcd: locate(etcd)? })
+    }
+
+    /// Returns the version of each peer, or says that it is left out.
+    pub(crate) fn describe(&self) -> anyhow::Result<String> {
+        let describe = |name: &str, binary: &Option<PathBuf>| {
+            let Some(binary) = binary else { return Ok(format!("{name} left out (no `--{name}`)")) };
+            let text = output(Command::new(binary).arg("--version"))?;
+            let version = text.lines().next().and_then(|line| line.split_whitespace().last());
+            anyhow::Ok(format!("{name} {}", version.with_context(|| format!("{name} prints no version"))?))
+        };
+        Ok(format!("{}, {}", describe("r-nacos", &self.r_nacos)?, describe("etcd", &self.etcd)?))
+    }
+
+    /// Starts r-nacos, if given. It keeps instances without heartbeats for an hour.
+    pub(crate) async fn r_nacos(&self, cores: Cores, dir: &TempDir) -> anyhow::Result<Option<Server>> {
+        let Some(binary) = &self.r_nacos else { return Ok(None) };
+        let [http, grpc, console] = free_addresses()?;
+        let mut command = cores.command(binary);
+        for (name, address) in [("HTTP", http), ("GRPC", grpc), ("HTTP_CONSOLE", console)] {
+            command.env(format!("RNACOS_{name}_PORT"), address.port().to_string());
+        }
+        command.env("RNACOS_DATA_DIR", dir.path().join("r-nacos")).envs([
+            ("RNACOS_SDK_HOST", "127.0.0.1"),
+            ("RNACOS_CONSOLE_HOST", "127.0.0.1"),
+            ("RNACOS_NAMING_HEALTH_TIMEOUT_SECOND", "3600"),
+            ("RNACOS_NAMING_INSTANCE_TIMEOUT_SECOND", "7200"),
+            ("RUST_LOG", "error"),
+        ]);
+        let mut process = Process::spawn(command.current_dir(dir).stdout(Stdio::null()))?;
+        let write = requests::publish("ready", "yes");
+        eventually("the first write", async || {
+            process.ensure_running()?;
+            Ok(http1::fetch(http, &write).await.is_ok())
+        })
+        .await
+        .context("cannot start r-nacos")?;
+        Ok(Some(Server { name: "r-nacos", process, http, grpc }))
+    }
+
+    /// Starts etcd, if given: a single member with default settings, so it syncs its log before it acknowledges.
+    pub(crate) async fn etcd(&self, cores: Cores, dir: &TempDir) -> anyhow::Result<Option<Server>> {
+        let Some(binary) = &self.etcd else { return Ok(None) };
+        let [client, peer] = free_addresses()?;
+        let mut command = cores.command(binary);
+        command.arg("--data-dir").arg(dir.path().join("etcd")).args([
+            format!("--listen-client-urls=http://{client}"),
+            format!("--advertise-client-urls=http://{client}"),
+            format!("--listen-peer-urls=http://{peer}"),
+            format!("--initial-advertise-peer-urls=http://{peer}"),
+            format!("--initial-cluster=default=http://{peer}"),
+        ]);
+        let mut process = Process::spawn(command.args(["--logger=zap", "--log-level=error"]))?;
+        eventually("the first read", async || {
+            process.ensure_running()?;
+            Ok(etcd::get(client, "ready").await.is_ok())
+        })
+        .await
+        .context("cannot start etcd")?;
+        Ok(Some(Server { name: "etcd", process, http: client, grpc: client }))
+    }
+}
+
+fn free_addresses<const N: usize>() -> anyhow::Result<[SocketAddr; N]> {
+    let mut addresses = [SocketAddr::from(([127, 0, 0, 1], 0)); N];
+    // The listeners stay open until all ports are chosen, so that the ports differ.
+    let mut listeners = Vec::new();
+    for address in &mut addresses {
+        let listener = TcpListener::bind(*address)?;
+        *address = listener.local_addr()?;
+        listeners.push(listener);
+    }
+    Ok(addresses)
+}
