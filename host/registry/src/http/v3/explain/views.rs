@@ -1,17 +1,10 @@
-//! `/v3/admin/muster/explain`: why an instance has the health it has, and why a subscriber sees the list it sees.
+//! The JSON of explanations.
 //!
 //! What is on a list is decided in one place, `muster_core::naming::ServiceSnapshot` and the filters behind
-//! [`crate::lists::Lists`]; here it is only told.
+//! [`crate::lists::Lists`]; here it is only described.
 
-use super::V3;
-use crate::filters::{FilterExplained, How, Who};
-use crate::http::call::Call;
-use crate::http::codes;
+use crate::filters::{FilterExplained, How};
 use crate::http::error::ApiError;
-use crate::http::forms;
-use crate::http::params::is_true;
-use crate::http::reply;
-use crate::http::router::{GET, Outcome, Table};
 use crate::lists::ListExplained;
 use muster_base::clock::Clock;
 use muster_core::Instance;
@@ -19,63 +12,8 @@ use muster_core::health::Origin;
 use muster_core::naming::{
     Explanation, ProbeState, Protection, Query, ServiceSnapshot, Step, Streak, Threshold,
 };
-use muster_protocols::later;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
-
-/// Adds the routes.
-pub(super) fn routes(table: &mut Table<'_>) {
-    table.read(V3, GET, "/v3/admin/muster/explain", later!(instance));
-    table.read(V3, GET, "/v3/admin/muster/explain/subscriber", later!(subscriber));
-}
-
-/// Why an instance has the health it has: every number of its check with where it comes from, the counts so far, the
-/// last verdicts, damping, the protection of its service, and what a list says of it in the end.
-pub(super) async fn instance(call: &Call<'_>) -> Outcome {
-    let service = forms::service(call)?;
-    let (ip, port) = forms::address(call)?;
-    let (key, address) = (service.clone(), ip.to_owned());
-    let found = call.app.naming.step(move |naming, now| naming.explain(now, &key, &address, port)).await?;
-    let missing = || ApiError::not_found(codes::INSTANCE_NOT_FOUND, "no matched ip found!");
-    let found = found.ok_or_else(missing)?;
-    let mut shown = explained(&found, &call.app.clock)?;
-    if let Some(judge) = found.judged_by {
-        let judges = call.app.members.members(|one| one.id == Some(judge));
-        shown["judgedBy"] = judges.into_iter().next().map(|one| one.address).into();
-    }
-    if let Some(published) = call.app.published().get(&service) {
-        let query = call.app.lists.query("", false);
-        on_lists(&mut shown, &published.snapshot, &query, &found.instance);
-    }
-    reply::data(&shown)
-}
-
-/// Why a subscriber sees what it sees, step by step.
-pub(super) async fn subscriber(call: &Call<'_>) -> Outcome {
-    let service = forms::service(call)?;
-    let ip = call.params.required("ip")?;
-    let missing =
-        || ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped()));
-    let published = call.app.published().get(&service).ok_or_else(missing)?;
-    let key = service.clone();
-    let mut known = call.app.naming.step(move |naming, _| naming.subscribers(&key)).await?;
-    known.retain(|subscription| &*subscription.ip == ip);
-    let first = known.first();
-    let or = |name: &str, known: Option<&str>| call.params.or(name, known.unwrap_or_default()).to_owned();
-    let (app, agent) = (or("app", first.map(|s| &*s.app)), or("agent", first.map(|s| &*s.agent)));
-    let clusters = or("clusters", first.map(|s| &*s.clusters));
-    let healthy_only = call.params.get("healthyOnly").is_some_and(is_true);
-    let query = call.app.lists.query(&clusters, healthy_only);
-    let who = Who { ip, app: &app, agent: &agent };
-    let explained = call.app.lists.explain(&published.snapshot, &query, &who).await;
-    let mut shown = as_seen(&published.snapshot, &query, &explained);
-    shown["namespaceId"] = service.namespace().into();
-    shown["groupName"] = service.group().into();
-    shown["serviceName"] = service.name().into();
-    shown["subscriber"] = json!({ "ip": ip, "app": app, "agent": agent, "subscriptions": known.len() });
-    shown["query"] = json!({ "clusters": clusters, "healthyOnly": healthy_only });
-    reply::data(&shown)
-}
 
 /// Each number of a profile with where it comes from; lengths of time in milliseconds.
 fn numbers(found: &Explanation) -> Result<Value, ApiError> {
@@ -86,7 +24,7 @@ fn numbers(found: &Explanation) -> Result<Value, ApiError> {
     Ok(Value::Object(found.origins.iter().map(with_source).collect()))
 }
 
-fn explained(found: &Explanation, clock: &Clock) -> Result<Value, ApiError> {
+pub(super) fn explained(found: &Explanation, clock: &Clock) -> Result<Value, ApiError> {
     Ok(json!({
         "ip": found.instance.ip,
         "port": found.instance.port,
@@ -144,7 +82,12 @@ fn streak(streak: &Streak, clock: &Clock) -> Value {
 }
 
 /// What the ordinary list of the service says of the instance, before a filter looks at who asks.
-fn on_lists(shown: &mut Value, snapshot: &ServiceSnapshot, query: &Query<'_>, instance: &Instance) {
+pub(super) fn on_lists(
+    shown: &mut Value,
+    snapshot: &ServiceSnapshot,
+    query: &Query<'_>,
+    instance: &Instance,
+) {
     let judged = snapshot.judge(query);
     let here = |other: &Arc<Instance>| {
         other.ip == instance.ip && other.port == instance.port && other.cluster == instance.cluster
@@ -157,7 +100,7 @@ fn on_lists(shown: &mut Value, snapshot: &ServiceSnapshot, query: &Query<'_>, in
     shown["list"] = json!({ "shown": left_out.is_none(), "leftOutBy": left_out.map(word) });
 }
 
-fn as_seen(snapshot: &ServiceSnapshot, query: &Query<'_>, explained: &ListExplained) -> Value {
+pub(super) fn as_seen(snapshot: &ServiceSnapshot, query: &Query<'_>, explained: &ListExplained) -> Value {
     let judged = &explained.judged;
     let mut left = snapshot.instances.len();
     let mut steps = Vec::new();
