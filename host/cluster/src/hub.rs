@@ -423,6 +423,7 @@ impl Hub {
         state.reports.insert(address.to_owned(), report);
         state.attempts.entry(address.to_owned()).or_default().id = Some(id);
         drop(state);
+        self.options.members.refreshed(address, self.clock.date());
         if changed || new {
             self.changed.notify_one();
         }

@@ -2,11 +2,15 @@
 
 use arc_swap::ArcSwap;
 use muster_base::member::{Member, MemberState};
+use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::members::Peer;
 use muster_core::plugin::FoundMember;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
+
+/// Key in `extendInfo` for the date of a member's last report.
+pub(super) const LAST_REFRESH_TIME: &str = "lastRefreshTime";
 
 /// The member list. Cheap to clone; readers of [`Members::list`] see every change.
 #[derive(Clone, Debug)]
@@ -127,6 +131,16 @@ impl Members {
             }
         }
         if **list != members {
+            self.list.store(Arc::new(members));
+        }
+    }
+
+    /// Records that a report of the member at `address` arrived at `date`.
+    pub(super) fn refreshed(&self, address: &str, date: Millis) {
+        let _writing = self.this();
+        let mut members = Vec::clone(&self.list.load());
+        if let Some(member) = members[1..].iter_mut().find(|member| member.address == address) {
+            member.extend_info.insert(LAST_REFRESH_TIME.into(), date.0.into());
             self.list.store(Arc::new(members));
         }
     }

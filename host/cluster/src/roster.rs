@@ -1,9 +1,11 @@
 //! The member list as people are shown it.
 
+use crate::list::LAST_REFRESH_TIME;
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
 use muster_base::member::{Member, MemberState};
 use muster_base::status::{NodeStatus, Status};
+use serde_json::Value;
 use std::sync::Arc;
 
 /// Reads the member list, with this node in the state that it computed of itself. Cheap to clone.
@@ -51,7 +53,7 @@ impl Roster {
         let list = self.list.load();
         let fresh = list.iter().enumerate().map(|(at, member)| match at {
             0 => self.refreshed(member.clone()),
-            _ => member.clone(),
+            _ => without_stale_leader(member.clone()),
         });
         fresh.filter(wanted).collect()
     }
@@ -62,7 +64,20 @@ impl Roster {
             Status::Up | Status::WriteOnly | Status::ReadOnly => MemberState::Up,
             Status::Down | Status::Paused => MemberState::Down,
         };
-        member.extend_info.insert("lastRefreshTime".into(), self.clock.date().0.into());
+        member.extend_info.insert(LAST_REFRESH_TIME.into(), self.clock.date().0.into());
         member
     }
+}
+
+/// Removes the leader from the last report of a member that no longer answers: it may have named itself.
+fn without_stale_leader(mut member: Member) -> Member {
+    if matches!(member.state, MemberState::Suspicious | MemberState::Down)
+        && let Some(raft) = member.extend_info.get_mut("raftMetaData")
+        && let Some(Value::Object(groups)) = raft.get_mut("metaDataMap")
+    {
+        for group in groups.values_mut().filter_map(Value::as_object_mut) {
+            group.remove("leader");
+        }
+    }
+    member
 }

@@ -207,7 +207,8 @@ impl Store {
 
     /// What Raft knows at this moment.
     pub fn status(&self) -> RaftStatus {
-        RaftStatus::new(&self.0.engine.load().metrics.borrow())
+        let silence = self.0.parts.conduct.silence();
+        RaftStatus::new(&self.0.engine.load().metrics.borrow(), silence)
     }
 
     /// Waits until the store has failed for good, which it may never. A node should then stop: it can still

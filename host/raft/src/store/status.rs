@@ -22,7 +22,7 @@ pub struct RaftStatus {
     pub role: Role,
     /// the current term
     pub term: u64,
-    /// who leads, if anybody is known to: not a leader that a majority no longer answers
+    /// who leads, if anybody is known to: not a leader that a majority no longer answers, or that this node no longer hears
     pub leader: Option<Member>,
     /// index of the last entry in the rows
     pub last_applied: Option<u64>,
@@ -56,6 +56,8 @@ pub struct MeasureError {
     pub message: String,
 }
 
+/// Time without a message from the leader after which a follower no longer names it.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for Raft to say what is committed. It answers between two writes.
 const COMMITTED_MOST: Duration = Duration::from_secs(1);
 
@@ -179,9 +181,12 @@ impl Store {
 }
 
 impl RaftStatus {
-    pub(crate) fn new(metrics: &Metrics) -> Self {
+    /// `silence` is the time since this node last heard from a leader.
+    pub(crate) fn new(metrics: &Metrics, silence: Duration) -> Self {
         let members = members(metrics);
-        let leader = metrics.current_leader.filter(|_| !deserted(metrics));
+        let is_alive =
+            |id: &NodeId| if *id == metrics.id { !deserted(metrics) } else { silence < LEADER_TIMEOUT };
+        let leader = metrics.current_leader.filter(is_alive);
         Self {
             node_id: metrics.id,
             role: role(metrics),
