@@ -1,20 +1,15 @@
 //! Who listens to what, over all members.
 
 use crate::{Heard, Index};
-use futures_util::future::join_all;
-use muster_cluster::{Links, Subject};
-use muster_core::cluster::NodeId;
+use muster_cluster::{Aggregated, MissingMember, Peers, Subject};
 use muster_core::config::ConfigKey;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
 
 /// What a member is asked.
 pub const LISTENING: Subject = Subject { name: "config-listening", is_old: false };
 
-/// How long another member may take. People wait for it.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// Listeners that a member tells of.
-const MOST: usize = 20_000;
+/// Maximum number of listeners in one response to another member.
+const MAX_LISTENERS: usize = 20_000;
 
 /// Whose listeners are wanted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,29 +21,33 @@ pub enum Wanted {
 }
 
 impl Index {
-    /// Who listens at this node.
+    /// Answers [`LISTENING`] with the first listeners at this node.
     pub fn heard(&self, wanted: &Wanted) -> Vec<Heard> {
-        let mut heard = match wanted {
-            Wanted::Config(key) => self.listening(key),
-            Wanted::Client(ip) => self.listening_from(ip),
-        };
-        heard.truncate(MOST);
+        let mut heard = self.local_listeners(wanted);
+        heard.truncate(MAX_LISTENERS);
         heard
     }
 
-    /// Who listens at any member, and how many members did not say.
-    pub(crate) async fn heard_by_all(&self, links: Option<&Links>, wanted: &Wanted) -> (Vec<Heard>, usize) {
-        let mut heard = self.heard(wanted);
-        let Some(links) = links else { return (heard, 0) };
-        let others = links.connected();
-        let asks = others.into_iter().map(|id| links.ask(NodeId(id), LISTENING, wanted, PATIENCE));
-        let mut silent = 0;
-        for answer in join_all(asks).await {
-            match answer {
-                Ok::<Vec<Heard>, _>(more) => heard.extend(more),
-                Err(_) => silent += 1,
-            }
+    /// Returns the listeners at this node.
+    pub(crate) fn local_listeners(&self, wanted: &Wanted) -> Vec<Heard> {
+        match wanted {
+            Wanted::Config(key) => self.listening(key),
+            Wanted::Client(ip) => self.listening_from(ip),
         }
-        (heard, silent)
+    }
+
+    /// Returns the listeners at all members.
+    pub(crate) async fn cluster_listeners(&self, peers: &Peers, wanted: &Wanted) -> Aggregated<Vec<Heard>> {
+        let Aggregated { value: responses, mut missing } =
+            peers.ask_all::<Vec<Heard>>(LISTENING, wanted).await;
+        let mut listeners = self.local_listeners(wanted);
+        for response in responses {
+            if response.value.len() >= MAX_LISTENERS {
+                let reason = format!("it sent only {MAX_LISTENERS} listeners; ask it with aggregation=false");
+                missing.push(MissingMember::new(&response.member, reason));
+            }
+            listeners.extend(response.value);
+        }
+        Aggregated { value: listeners, missing }
     }
 }

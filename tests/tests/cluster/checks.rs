@@ -10,7 +10,7 @@ use std::net::TcpListener;
 /// What a node knows of the instance, with its own checks.
 fn explained(node: &Node, service: &str, port: u16) -> Value {
     let target = format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.1&port={port}");
-    node.get(target).value()["data"].clone()
+    node.get(format!("{target}&aggregation=false")).value()["data"].clone()
 }
 
 fn runs(cluster: &Cluster, service: &str, port: u16) -> Vec<(usize, u64)> {

@@ -1,6 +1,7 @@
 //! Real processes that form a cluster: they find each other, hold the same data, and get over the loss of one.
 
 mod access;
+mod aggregation;
 mod backup;
 mod checks;
 mod configs;

@@ -1,6 +1,6 @@
 //! Which version of a configuration a client gets, and which it has, for people.
 
-use super::{length, shown, table};
+use super::{exit_code, length, shown, table};
 use crate::node_api::Server;
 use crate::plugin::pretty;
 use crate::{Failure, exit, print_line, runtime};
@@ -68,14 +68,10 @@ fn show(server: &Server, what: &str, json: bool, as_text: fn(&Value, u64) -> Str
     let data = runtime()?.block_on(asked).map_err(|why| Failure::new(exit::FAILED, why))?;
     if json {
         print_line(&pretty(&data));
-        return Ok(exit::OK);
+    } else {
+        server.print(&as_text(&data, Clock::system().date().0));
     }
-    let mut text = as_text(&data, Clock::system().date().0);
-    if data["silentMembers"].as_u64().is_some_and(|silent| silent > 0) {
-        text.push_str(&format!("\n{} members did not say who listens there", data["silentMembers"]));
-    }
-    server.print(&text);
-    Ok(exit::OK)
+    exit_code(&data)
 }
 
 fn name(name: &Value) -> &str {

@@ -75,18 +75,19 @@ pub(super) fn protection(protection: &Value) -> String {
 }
 
 fn checked(data: &Value) -> String {
-    let by = match (&data["judgedHere"], data["judgedBy"].as_str()) {
-        (Value::Bool(false), Some(member)) => {
-            format!("; member {member} does it, ask that one: --server http://{member}/nacos")
-        }
-        (Value::Bool(false), None) => "; another member does it, ask that one".to_owned(),
-        _ => String::new(),
+    let mut text = match &data["checker"] {
+        Value::Null => "by its client".to_owned(),
+        checker => format!("by {}", shown(checker)),
     };
-    match &data["checker"] {
-        Value::Null => format!("by its client; last heard {} ago{by}", length(number(&data["silentMillis"]))),
-        checker => {
-            format!("by {}, every {}{by}", shown(checker), length(number(&data["probe"]["intervalMillis"])))
-        }
+    if let Some(interval) = data["probe"]["intervalMillis"].as_u64() {
+        text.push_str(&format!(", every {}", length(interval)));
+    } else if let Some(silent) = data["silentMillis"].as_u64().filter(|_| data["checker"].is_null()) {
+        text.push_str(&format!("; last heard {} ago", length(silent)));
+    }
+    match data["judgedBy"].as_str() {
+        Some(member) => format!("{text}; member {member} is responsible"),
+        None if data["judgedHere"] == false => format!("{text}; no reachable member holds its connection"),
+        None => text,
     }
 }
 
@@ -196,12 +197,12 @@ mod tests {
             "list": {"shown": false, "leftOutBy": "disabled"}, "protection": {"mode": "nacos", "reached": false},
         });
         let text = as_text(&data);
-        assert!(text.contains("by its client; last heard 4.2 s ago; another member does it"), "{text}");
-        let named = json!({"judgedHere": false, "judgedBy": "127.0.0.2:8848", "checker": "TCP", "probe": {"intervalMillis": 5_000}});
-        assert_eq!(
-            checked(&named),
-            "by TCP, every 5.0 s; member 127.0.0.2:8848 does it, ask that one: --server http://127.0.0.2:8848/nacos"
-        );
+        assert!(text.contains("by its client; last heard 4.2 s ago; no reachable member"), "{text}");
+        let mut named =
+            json!({"judgedBy": "127.0.0.2:8848", "checker": "TCP", "probe": {"intervalMillis": 5_000}});
+        assert_eq!(checked(&named), "by TCP, every 5.0 s; member 127.0.0.2:8848 is responsible");
+        named["probe"] = Value::Null;
+        assert_eq!(checked(&named), "by TCP; member 127.0.0.2:8848 is responsible");
         assert!(text.contains("not shown: disabled") && text.contains("not looked at (nacos)"), "{text}");
     }
 }

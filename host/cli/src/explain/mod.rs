@@ -120,7 +120,21 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     } else {
         of.server.print(&as_text(&data));
     }
-    Ok(exit::OK)
+    exit_code(&data)
+}
+
+/// Fails if the explanation lacks the part of a member.
+fn exit_code(data: &Value) -> Result<u8, Failure> {
+    let describe = |one: &Value| format!("\n  {}: {}", shown(&one["member"]), shown(&one["reason"]));
+    let members: String = data["missingMembers"].as_array().into_iter().flatten().map(describe).collect();
+    // Older nodes only count them.
+    if members.is_empty() && data["silentMembers"].as_u64().unwrap_or(0) == 0 {
+        return Ok(exit::OK);
+    }
+    let text = format!(
+        "the explanation is incomplete: data of some members is missing (see `muster status`){members}"
+    );
+    Err(Failure::new(exit::FAILED, text))
 }
 
 /// A value as people read it.

@@ -21,8 +21,11 @@ fn subscribed(who: &Value) -> String {
     let given = [("app", &who["app"]), ("agent", &who["agent"])];
     let given = given.iter().filter(|(_, value)| value.as_str().is_some_and(|text| !text.is_empty()));
     let given: String = given.map(|(name, value)| format!(", {name} {}", shown(value))).collect();
-    let known = if who["subscriptions"] == 0 { "not subscribed at this node" } else { "subscribed" };
-    format!("{known}{given}")
+    match who["member"].as_str() {
+        Some(member) => format!("subscribed at member {member}{given}"),
+        None if who["subscriptions"] == 0 => format!("no subscription found{given}"),
+        None => format!("subscribed{given}"),
+    }
 }
 
 fn said(step: &Value, query: &Value) -> String {

@@ -5,6 +5,7 @@ use super::{Call, ask};
 use crate::Heard;
 use crate::listening::Wanted;
 use arcstr::ArcStr;
+use muster_cluster::Aggregated;
 use muster_core::config::{Config, GrayRule, Held, Holding, Reader, Version};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, Dialect};
@@ -112,13 +113,13 @@ async fn of_config(call: &Call<'_>) -> Outcome {
         labels: labels.as_ref(),
     };
     let versions = tried(&config, reader);
-    let (heard, silent) = heard(call, &Wanted::Config(key.clone())).await;
+    let Aggregated { value: heard, missing } = heard(call, &Wanted::Config(key.clone())).await?;
     let heard = heard.into_iter().filter(|heard| ip.is_none_or(|ip| ip == heard.ip));
     let mut listeners: Vec<_> =
         heard.map(|heard| Listens { holding: holding(call, &heard), ip: heard.ip }).collect();
     listeners.sort_by(|one, other| (&one.ip, &one.holding.md5).cmp(&(&other.ip, &other.holding.md5)));
     let sees = config.visible(reader).map(|visible| visible.name().to_owned());
-    reply::data(&json!({
+    let value = json!({
         "namespaceId": key.namespace(),
         "groupName": key.group(),
         "dataId": key.data_id(),
@@ -128,8 +129,9 @@ async fn of_config(call: &Call<'_>) -> Outcome {
         "sees": sees,
         "versions": versions,
         "listeners": listeners,
-        "silentMembers": silent,
-    }))
+        "silentMembers": missing.len(),
+    });
+    reply::data(&Aggregated { value, missing })
 }
 
 /// What the clients at an address listen to, as far as whoever asks may see it.
@@ -137,7 +139,7 @@ async fn of_listener(call: &Call<'_>) -> Outcome {
     let ip = call.params.required("ip")?;
     let address: IpAddr = ip.parse().map_err(|_| ApiError::illegal(format!("'{ip}' is no IP address")))?;
     let ip = address.to_canonical().to_string();
-    let (mut heard, silent) = heard(call, &Wanted::Client(ip.clone())).await;
+    let Aggregated { value: mut heard, missing } = heard(call, &Wanted::Client(ip.clone())).await?;
     heard.retain(|heard| call.sees(&heard.key));
     heard.sort_by(|one, other| (&one.key, &one.md5).cmp(&(&other.key, &other.md5)));
     let listened = heard.iter().map(|heard| Listened {
@@ -146,5 +148,6 @@ async fn of_listener(call: &Call<'_>) -> Outcome {
         data_id: heard.key.data_id(),
         holding: holding(call, heard),
     });
-    reply::data(&json!({"ip": ip, "configs": listened.collect::<Vec<_>>(), "silentMembers": silent}))
+    let value = json!({"ip": ip, "configs": listened.collect::<Vec<_>>(), "silentMembers": missing.len()});
+    reply::data(&Aggregated { value, missing })
 }

@@ -6,6 +6,7 @@ use super::text::not_kept;
 use crate::listening::Wanted;
 use crate::{Asker, Heard, Watched};
 use ::http::header::{HeaderName, HeaderValue};
+use muster_cluster::Aggregated;
 use muster_core::config::ConfigKey;
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
@@ -137,50 +138,58 @@ fn short(lines: &[Line], outdated: &[usize]) -> Reply {
 }
 
 /// Who listens, by address or by configuration, with the MD5 that it has.
-type Status = BTreeMap<String, String>;
+type Status = Aggregated<BTreeMap<String, String>>;
 
 /// The clients that listen to the configuration that is named.
 async fn of_config(call: &Call<'_>) -> Result<Status, ApiError> {
-    let (heard, _) = heard(call, &Wanted::Config(ask::key(call)?)).await;
-    Ok(heard.into_iter().map(|heard| (heard.ip, heard.md5)).collect())
+    let heard = heard(call, &Wanted::Config(ask::key(call)?)).await?;
+    Ok(heard.map(|heard| heard.into_iter().map(|heard| (heard.ip, heard.md5)).collect()))
 }
 
-/// Who listens at any member, and how many members did not say.
-pub(super) async fn heard(call: &Call<'_>, wanted: &Wanted) -> (Vec<Heard>, usize) {
-    call.app.configs.index().heard_by_all(call.app.links.as_ref(), wanted).await
+/// Returns the listeners at all members; with `aggregation=false`, only those at this node.
+pub(super) async fn heard(call: &Call<'_>, wanted: &Wanted) -> Result<Aggregated<Vec<Heard>>, ApiError> {
+    let index = call.app.configs.index();
+    if call.params.flag("aggregation", call.spelling())? == Some(false) {
+        return Ok(Aggregated::complete(index.local_listeners(wanted)));
+    }
+    Ok(index.cluster_listeners(&call.app.peers, wanted).await)
 }
 
 /// What the client at `ip` listens to: in the namespace that is named, or in all of them.
 async fn of_client(call: &Call<'_>) -> Result<Status, ApiError> {
     let wanted = Wanted::Client(call.params.required("ip")?.to_owned());
     let (all, namespace) = (ask::says(call, "all"), ask::namespace(call)?);
-    let (heard, _) = heard(call, &wanted).await;
+    let Aggregated { value: heard, missing } = heard(call, &wanted).await?;
     let found = heard.into_iter().filter(|heard| all || heard.key.namespace() == namespace);
     let found = found.filter(|heard| call.sees(&heard.key));
     let named = |key: &ConfigKey| key.group_key(if key.namespace() == PUBLIC { "" } else { key.namespace() });
-    Ok(found.map(|heard| (named(&heard.key), heard.md5)).collect())
+    Ok(Aggregated { value: found.map(|heard| (named(&heard.key), heard.md5)).collect(), missing })
 }
 
 /// As v1 says it: the name is misspelt there (C-071).
-fn status(status: &Status) -> Outcome {
-    reply::json(&json!({"collectStatus": 200, "lisentersGroupkeyStatus": status}))
+fn v1_status(status: Status) -> Outcome {
+    reply::json(&status.map(|status| json!({"collectStatus": 200, "lisentersGroupkeyStatus": status})))
 }
 
 pub(super) async fn v1_of_config(call: &Call<'_>) -> Outcome {
-    status(&of_config(call).await?)
+    v1_status(of_config(call).await?)
 }
 
 pub(super) async fn v1_of_client(call: &Call<'_>) -> Outcome {
-    status(&of_client(call).await?)
+    v1_status(of_client(call).await?)
 }
 
 /// As v3 says it (C-106).
+fn v3_status(query_type: &str, status: Status) -> Outcome {
+    reply::data(&status.map(|status| json!({"queryType": query_type, "listenersStatus": status})))
+}
+
 pub(super) async fn v3_of_config(call: &Call<'_>) -> Outcome {
-    reply::data(&json!({"queryType": "config", "listenersStatus": of_config(call).await?}))
+    v3_status("config", of_config(call).await?)
 }
 
 pub(super) async fn v3_of_client(call: &Call<'_>) -> Outcome {
-    reply::data(&json!({"queryType": "ip", "listenersStatus": of_client(call).await?}))
+    v3_status("ip", of_client(call).await?)
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ pub use listen::all_changed;
 use crate::{Configs, PublishError, ReadError};
 use ::http::StatusCode;
 use muster_base::status::NodeStatus;
-use muster_cluster::Links;
+use muster_cluster::Peers;
 use muster_core::access::Thing;
 use muster_core::config::{Over, Scope};
 use muster_protocols::http::codes::{self, Code};
@@ -52,21 +52,21 @@ pub struct Centre {
     status: Arc<NodeStatus>,
     /// the namespaces that anything else is in
     used: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
-    /// to the other members; none for a node that is alone
-    links: Option<Links>,
+    /// requests to the other members
+    peers: Peers,
 }
 
 impl Centre {
-    /// `used`: the namespaces that anything else is in; they are listed, too. `links`: to the other members.
+    /// `used`: the namespaces that anything else is in; they are listed, too.
     pub fn new(
         configs: Configs,
         status: Arc<NodeStatus>,
         used: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
-        links: Option<Links>,
+        peers: Peers,
     ) -> Arc<Self> {
         let [text_searches, long_lists, past_texts] =
             [TEXT_SEARCHES, LONG_ANSWERS, LONG_ANSWERS].map(|turns| Arc::new(Semaphore::new(turns)));
-        Arc::new(Self { configs, text_searches, long_lists, past_texts, status, used: Box::new(used), links })
+        Arc::new(Self { configs, text_searches, long_lists, past_texts, status, used: Box::new(used), peers })
     }
 }
 

@@ -14,6 +14,7 @@ pub mod members;
 pub mod message;
 pub mod outbox;
 pub mod owner;
+pub mod rebalance;
 pub mod record;
 pub mod version;
 

@@ -1,5 +1,6 @@
 //! What operators are shown.
 
+use super::registry::Heard;
 use super::{Naming, ProbeState, Subscription};
 use crate::cluster::NodeId;
 use crate::health::{Origin, Profile};
@@ -76,7 +77,7 @@ pub struct Explanation {
     pub probe: Option<ProbeState>,
     /// whether this node is the one that checks or listens to it; what others see of it is not known here
     pub judged_here: bool,
-    /// the member that does, where it is another one
+    /// the member that does, where it is another one; which member holds a connection is not known here
     pub judged_by: Option<NodeId>,
     /// milliseconds since the last beat or registration
     pub silent: Millis,
@@ -117,6 +118,28 @@ impl Naming {
     fn instance_count(&self) -> usize {
         let publications = self.registry.services.values().flat_map(|service| service.publications.values());
         publications.map(|publication| publication.instances.len()).sum()
+    }
+
+    /// Returns the member that probes `ip:port` or checks its heartbeats; none on a standalone node.
+    pub fn responsible_member(&self, ip: &str, port: u16) -> Option<NodeId> {
+        self.owner_of(&ClientId::address(ip, port, true))
+    }
+
+    /// Returns the numbers of clients and of instances that this node is responsible for.
+    pub fn responsible_counts(&self) -> (usize, usize) {
+        let clients = self.registry.clients.keys().filter(|id| self.is_responsible_for(id)).count();
+        let publications = self.registry.services.values().flat_map(|service| &service.publications);
+        let own = publications.filter(|(id, _)| self.is_responsible_for(id));
+        (clients, own.map(|(_, publication)| publication.instances.len()).sum())
+    }
+
+    /// An address with instances belongs to its owner; a connection or a mere subscriber to the member that it talks to.
+    fn is_responsible_for(&self, id: &ClientId) -> bool {
+        let Some(client) = self.registry.clients.get(id) else { return false };
+        match id {
+            ClientId::Address { .. } if !client.services.is_empty() => self.judges(id),
+            _ => self.distro.is_none() || client.seen.heard() == Heard::Here,
+        }
     }
 
     /// All clients, in no particular order.
@@ -168,7 +191,7 @@ impl Naming {
         let settings = self.cluster_settings(service, &instance.cluster);
         let (judged_here, judge) = match publication.target {
             Some(_) => (self.checks(client), self.checked_by(client)),
-            None => (self.judges(client), self.owner_of(client)),
+            None => (self.is_responsible_for(client), self.owner_of(client)),
         };
         Some(Explanation {
             checker: (!instance.ephemeral || publication.target.is_some()).then_some(settings.checker.kind),

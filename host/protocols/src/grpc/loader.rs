@@ -93,13 +93,28 @@ impl Server {
 
     /// Asks as many clients to go elsewhere as there are beyond `keep`; answers how many that were.
     pub fn reload(&self, keep: usize, redirect: Option<&str>) -> usize {
-        let mut clients = self.connections.all();
-        clients.retain(|connection| is_client(connection));
-        // Whoever came last has the least to redo.
-        clients.sort_by_key(|connection| std::cmp::Reverse(connection.since));
+        let clients = self.clients_newest_first();
         let surplus = clients.len().saturating_sub(keep);
         clients.iter().take(surplus).for_each(|connection| self.reset(connection, redirect));
         surplus
+    }
+
+    /// Asks one client to reconnect for each `ip:port` in `targets`; returns how many were asked.
+    pub fn redirect<'a>(&self, targets: impl Iterator<Item = &'a str>) -> usize {
+        let mut asked = 0;
+        for (connection, target) in self.clients_newest_first().iter().zip(targets) {
+            self.reset(connection, Some(target));
+            asked += 1;
+        }
+        asked
+    }
+
+    /// Returns the clients in the order in which they are moved: the newest has the least to redo.
+    fn clients_newest_first(&self) -> Vec<Arc<Connection>> {
+        let mut clients = self.connections.all();
+        clients.retain(|connection| is_client(connection));
+        clients.sort_by_key(|connection| std::cmp::Reverse(connection.since));
+        clients
     }
 
     fn reset(&self, connection: &Arc<Connection>, redirect: Option<&str>) {

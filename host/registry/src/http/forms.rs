@@ -80,6 +80,14 @@ pub(crate) fn address<'s>(call: &'s Call<'_>) -> Result<(&'s str, u16), ApiError
     Ok((call.params.required("ip")?, call.params.required_number("port")?))
 }
 
+/// `aggregation`: whether to ask the other members, too. True when it is not given.
+///
+/// # Errors
+/// A word that is not a truth value.
+pub(crate) fn aggregation(call: &Call<'_>) -> Result<bool, ApiError> {
+    Ok(call.params.flag("aggregation", call.spelling())?.unwrap_or(true))
+}
+
 /// `ephemeral`, which follows the switch `defaultInstanceEphemeral` when it is not given (N060).
 ///
 /// # Errors

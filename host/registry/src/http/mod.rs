@@ -26,11 +26,14 @@ use crate::udp::UdpPush;
 use muster_base::clock::Clock;
 use muster_base::machine::Machine;
 use muster_base::status::NodeStatus;
-use muster_cluster::{Links, Roster};
+use muster_cluster::{Answers, Links, Peers, Roster, Subject};
 use muster_core::access::Thing;
 use muster_core::validate::METADATA_LENGTH;
+use muster_protocols::grpc::Server;
 use muster_protocols::http::Table;
 use muster_wasm::PluginHost;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 /// Where the routes of services are declared.
@@ -75,6 +78,10 @@ pub struct Services {
     pub grants: Grants,
     /// the members
     pub members: Roster,
+    /// requests to the other members
+    pub peers: Peers,
+    /// the connections of SDKs
+    pub grpc: Arc<Server>,
     /// whether this node serves
     pub status: Arc<NodeStatus>,
     /// how busy the machine is
@@ -127,4 +134,26 @@ pub fn routes(
     v3::routes(&mut of_services);
     v3::plugin_routes(&mut table.of(plugins, Thing::Plugins));
     lookup::routes(&mut table.of(lookup, Thing::Members));
+}
+
+/// Registers the requests that other members send to answer these routes for the whole cluster.
+pub fn member_requests(answers: &mut Answers, services: &Arc<Services>) {
+    on(answers, services, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
+    on(answers, services, ops::client::CONNECTION, ops::client::respond);
+    on(answers, services, v3::explain::INSTANCE, v3::explain::respond_instance);
+    on(answers, services, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
+}
+
+fn on<Q, A, F>(
+    answers: &mut Answers,
+    services: &Arc<Services>,
+    subject: Subject,
+    respond: fn(Arc<Services>, Q) -> F,
+) where
+    Q: DeserializeOwned + 'static,
+    A: Serialize + 'static,
+    F: Future<Output = Option<A>> + Send + 'static,
+{
+    let services = services.clone();
+    answers.on(subject, move |request| respond(services.clone(), request));
 }

@@ -10,6 +10,7 @@ use super::router::{ANY, DELETE, Family, GET, Gate, Outcome, PATCH, POST, PUT, R
 use super::v1::beat_reply;
 use super::views::InstanceDetail;
 use crate::wire::Hosts;
+use muster_cluster::Aggregated;
 use muster_core::access::Thing;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
@@ -242,14 +243,21 @@ async fn client_detail(call: &Call<'_>) -> Outcome {
         ClientId::Address { .. } => "ipPort",
         ClientId::Connection(_) => "connection",
     };
-    reply::data(&json!({
+    let Aggregated { value: connection, missing } = client::connection(call.app, &id).await;
+    let mut value = json!({
         "clientId": id.to_string(),
         "ephemeral": id.is_ephemeral(),
         "lastUpdatedTime": seen,
         "clientType": kind,
         "clientIp": ip,
         "clientPort": port,
-    }))
+    });
+    if matches!(id, ClientId::Connection(_)) {
+        value["connectType"] = "GRPC".into();
+        value["appName"] = json!(connection.as_ref().map(|details| &details.app));
+        value["version"] = json!(connection.as_ref().map(|details| &details.version));
+    }
+    reply::data(&Aggregated { value, missing })
 }
 
 async fn client_published(call: &Call<'_>) -> Outcome {

@@ -2,32 +2,126 @@
 //! Source: Nacos `ServerLoaderController`, `ServerLoaderControllerV3`.
 
 use super::{V2, V3};
+use futures_util::future::join_all;
 use http::StatusCode;
 use muster_base::clock::Clock;
 use muster_base::machine::Machine;
-use muster_cluster::Roster;
+use muster_base::status::NodeStatus;
+use muster_cluster::{Aggregated, Answers, MissingMember, PeerResponse, Peers, Subject};
+use muster_core::cluster::NodeId;
+use muster_core::cluster::rebalance::{self, Transfer};
 use muster_protocols::grpc::{Loaded, Server};
 use muster_protocols::http::Call;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{GET, Outcome, POST, Routes, Run, Version};
+use muster_protocols::later;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::future::ready;
 use std::sync::Arc;
 
 /// A node is overloaded when it has this much more than the average.
 const THRESHOLD: f64 = 1.1;
 
+/// Requests a member's [`MemberLoad`].
+const LOAD: Subject = Subject { name: "load", is_old: false };
+/// Makes a member carry out a list of [`Redirect`]s. It returns the number of clients that it asked to move.
+const REDIRECT: Subject = Subject { name: "redirect-connections", is_old: false };
+
 /// What these routes work on.
 pub(crate) struct Loader {
     /// whose connections they are
     pub(crate) grpc: Arc<Server>,
-    /// the members
-    pub(crate) members: Roster,
+    /// whether the port of SDKs is open
+    pub(crate) grpc_enabled: bool,
+    /// requests to the other members
+    pub(crate) peers: Peers,
+    /// whether this node serves
+    pub(crate) status: Arc<NodeStatus>,
     /// how busy the machine is
     pub(crate) machine: Arc<Machine>,
     /// the time
     pub(crate) clock: Clock,
+}
+
+/// The connections and machine load of one member.
+#[derive(Debug, Serialize, Deserialize)]
+struct MemberLoad {
+    sdk_connections: u32,
+    connections: u32,
+    load: f64,
+    cpu: f64,
+    /// Whether clients may be sent to it.
+    ready: bool,
+}
+
+/// An order to send `count` clients to the member at `address`.
+#[derive(Debug, Serialize, Deserialize)]
+struct Redirect {
+    count: usize,
+    address: String,
+}
+
+impl Loader {
+    /// Registers the requests that other members send for these routes.
+    pub(crate) fn member_requests(self: &Arc<Self>, answers: &mut Answers) {
+        let loader = self.clone();
+        answers.on(LOAD, move |()| ready(Some(loader.local_load())));
+        let loader = self.clone();
+        answers.on(REDIRECT, move |redirects: Vec<Redirect>| ready(Some(loader.redirect_local(&redirects))));
+    }
+
+    fn local_load(&self) -> MemberLoad {
+        let Loaded { clients, all } = self.grpc.loaded();
+        let [sdk_connections, connections] = [clients, all].map(|count| count.try_into().unwrap_or(u32::MAX));
+        let machine = self.machine.load(self.clock.now());
+        let ready = self.grpc_enabled && self.status.unready().is_none();
+        MemberLoad { sdk_connections, connections, load: machine.load, cpu: machine.cpu, ready }
+    }
+
+    /// Returns the loads of all members, sorted by address.
+    async fn loads(&self) -> Aggregated<Vec<PeerResponse<MemberLoad>>> {
+        let mut loads = self.peers.ask_all(LOAD, &()).await;
+        let id = self.peers.own_id();
+        loads.value.push(PeerResponse { id, member: self.peers.address_of(id), value: self.local_load() });
+        loads.value.sort_by(|a, b| a.member.cmp(&b.member));
+        loads
+    }
+
+    fn redirect_local(&self, redirects: &[Redirect]) -> usize {
+        let targets = redirects.iter().flat_map(|one| std::iter::repeat_n(one.address.as_str(), one.count));
+        let moved = self.grpc.redirect(targets);
+        tracing::info!(moved, ?redirects, "asked clients to reconnect to other members");
+        moved
+    }
+
+    async fn redirect(&self, member: NodeId, redirects: Vec<Redirect>) -> Result<usize, MissingMember> {
+        if member == self.peers.own_id() {
+            return Ok(self.redirect_local(&redirects));
+        }
+        self.peers.ask(member, REDIRECT, &redirects).await
+    }
+
+    /// Evens out the connections of the members that answer and are ready; returns those that did not answer.
+    async fn rebalance(&self, tolerance: f64) -> Vec<MissingMember> {
+        let Aggregated { value: mut loads, mut missing } = self.loads().await;
+        loads.retain(|load| load.value.ready);
+        let counts: Vec<usize> = loads.iter().map(|load| load.value.sdk_connections as usize).collect();
+        let transfers = rebalance::plan(&counts, tolerance);
+        let mut orders = Vec::new();
+        for (index, load) in loads.iter().enumerate() {
+            let redirect =
+                |one: &Transfer| Redirect { count: one.count, address: loads[one.to].member.clone() };
+            let redirects: Vec<_> = transfers.iter().filter(|one| one.from == index).map(redirect).collect();
+            if !redirects.is_empty() {
+                orders.push(self.redirect(load.id, redirects));
+            }
+        }
+        missing.extend(join_all(orders).await.into_iter().filter_map(Result::err));
+        missing
+    }
 }
 
 /// Adds the routes.
@@ -35,15 +129,15 @@ pub(super) fn routes(table: &mut Routes<'_, Loader>) {
     for (family, change, base) in [(V2, GET, "/v2/core/loader"), (V3, POST, "/v3/admin/core/loader")] {
         let path = |end: &str| format!("{base}/{end}");
         table.read(family, GET, path("current"), Run::Now(current));
-        table.read(family, GET, path("cluster"), Run::Now(cluster));
+        table.read(family, GET, path("cluster"), later!(cluster));
         table.write(family, change, path("reloadCurrent"), Run::Now(reload_current));
         table.write(family, change, path("reloadClient"), Run::Now(reload_client));
-        table.write(family, change, path("smartReloadCluster"), Run::Now(smart_reload));
+        table.write(family, change, path("smartReloadCluster"), later!(smart_reload));
     }
 }
 
 /// v2 answers bare, v3 in its envelope.
-fn object(call: &Call<'_, Loader>, value: &impl serde::Serialize) -> Outcome {
+fn object(call: &Call<'_, Loader>, value: &impl Serialize) -> Outcome {
     if call.version == Version::V2 { reply::json(value) } else { reply::data(value) }
 }
 
@@ -78,51 +172,57 @@ fn reload_client(call: &Call<'_, Loader>) -> Outcome {
     done(call, "success")
 }
 
-/// Evens out over all members. A node on its own is even; the loads of others are not known yet.
-fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
+/// Evens out the connections (O-029). Fails if a member did not answer, although the others have been rebalanced.
+async fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
     let factor: Option<f64> = call.params.get("loaderFactor").unwrap_or("0.1").trim().parse().ok();
-    if !factor.is_some_and(|factor| (0.0..1.0).contains(&factor)) {
+    let Some(factor) = factor.filter(|factor| (0.0..1.0).contains(factor)) else {
         let text = "'loaderFactor' must be a number from 0 to 1";
         return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
-    }
-    if call.app.members.len() <= 1 {
+    };
+    let missing = call.app.rebalance(factor).await;
+    if missing.is_empty() {
         return done(call, "Ok");
     }
+    tracing::warn!(?missing, "rebalanced connections without the members that did not answer");
     if call.version == Version::V2 {
         return Ok(reply::text(StatusCode::OK, "Fail"));
     }
     let text = "Smart reload failed, please try again later.";
-    reply::result(StatusCode::OK, codes::SERVER_ERROR, text, &Value::Null)
+    reply::result(StatusCode::OK, codes::SERVER_ERROR, text, &Aggregated { value: json!({}), missing })
 }
 
-/// Loads of all members whose loads are known, which is this one.
-fn cluster(call: &Call<'_, Loader>) -> Outcome {
-    let Loaded { clients, all } = call.app.grpc.loaded();
-    let busy = call.app.machine.load(call.app.clock.now());
-    let (load, cpu) = (busy.load.to_string(), busy.cpu.to_string());
-    let members = call.app.members.len().max(1);
-    let address = call.app.members.address();
+/// The loads of all members that answer, with their totals (O-027).
+async fn cluster(call: &Call<'_, Loader>) -> Outcome {
+    let Aggregated { value: loads, missing } = call.app.loads().await;
+    let counts = || loads.iter().map(|load| u64::from(load.value.sdk_connections));
+    let total: u64 = counts().sum();
+    let average = total / loads.len().max(1) as u64;
     #[allow(clippy::cast_precision_loss, reason = "a node has fewer than 2^52 connections")]
-    let threshold = clients as f64 * THRESHOLD;
+    let threshold = average as f64 * THRESHOLD;
     let v2 = call.version == Version::V2;
-    let own = if v2 {
-        let metric = json!({
-            "sdkConCount": clients.to_string(), "conCount": all.to_string(), "load": load, "cpu": cpu,
-        });
+    let value = json!({
+        "detail": loads.iter().map(|load| detail(load, v2)).collect::<Vec<_>>(),
+        "memberCount": loads.len() + missing.len(),
+        "metricsCount": loads.len(),
+        "completed": missing.is_empty(),
+        "max": counts().max(),
+        "min": counts().min(),
+        "avg": average,
+        "threshold": if v2 { json!(threshold) } else { json!(threshold.to_string()) },
+        "total": total,
+    });
+    object(call, &Aggregated { value, missing })
+}
+
+fn detail(response: &PeerResponse<MemberLoad>, v2: bool) -> Value {
+    let (address, own) = (&response.member, &response.value);
+    let (sdk, all, load, cpu) =
+        (own.sdk_connections, own.connections, own.load.to_string(), own.cpu.to_string());
+    if v2 {
+        let metric =
+            json!({ "sdkConCount": sdk.to_string(), "conCount": all.to_string(), "load": load, "cpu": cpu });
         json!({ "address": address, "metric": metric })
     } else {
-        json!({ "address": address, "sdkConCount": clients, "conCount": all, "load": load, "cpu": cpu })
-    };
-    let answer = json!({
-        "detail": [own],
-        "memberCount": members,
-        "metricsCount": 1,
-        "completed": members == 1,
-        "max": clients,
-        "min": clients,
-        "avg": clients,
-        "threshold": if v2 { json!(threshold) } else { json!(threshold.to_string()) },
-        "total": clients,
-    });
-    object(call, &answer)
+        json!({ "address": address, "sdkConCount": sdk, "conCount": all, "load": load, "cpu": cpu })
+    }
 }

@@ -2,20 +2,18 @@
 
 use super::parts::{self, Common};
 use super::registry::Registry;
-use crate::http::{self, Backup, Cluster, Core, Loader, Numbers, Rooms};
+use crate::http::{self, Backup, Cluster, Core, Numbers, Rooms};
 use crate::overview::Overview;
 use muster_access::Access;
-use muster_base::machine::Machine;
 use muster_config::Configs;
 use muster_config::http::Centre;
 use muster_protocols::http::{Bodies, Front};
-use muster_registry::http::{Plugins, Services, Traffic};
+use muster_registry::http::{Plugins, Traffic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) fn front(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: Overview) -> Front {
-    let machine = Arc::new(Machine::default());
-    let rooms = rooms(node, registry, configs, overview, &machine);
+    let rooms = rooms(node, registry, configs, overview);
     let limits = parts::param_limits(node.settings);
     let traffic = Traffic { naming: registry.naming.clone(), status: node.status.clone(), limits };
     let settings = parts::http_settings(node.settings);
@@ -29,35 +27,16 @@ pub(super) fn front(node: &Common<'_>, registry: &Registry, configs: &Configs, o
     }
 }
 
-fn rooms(
-    node: &Common<'_>,
-    registry: &Registry,
-    configs: &Configs,
-    overview: Overview,
-    machine: &Arc<Machine>,
-) -> Rooms {
+fn rooms(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: Overview) -> Rooms {
     let Common { clock, status, store, links, port, access, .. } = node;
-    let Registry { naming, lists, push, grpc, plugins, grants, binder, rollouts, lives, roster, .. } =
-        registry;
+    let Registry { naming, push, grpc, plugins, grants, binder, rollouts, lives, roster, .. } = registry;
     let published = naming.published().clone();
     let used = move || -> BTreeSet<String> {
         let services = published.all();
         services.iter().map(|service| service.snapshot.key.namespace().to_owned()).collect()
     };
     Rooms {
-        services: Arc::new(Services {
-            naming: naming.clone(),
-            lists: lists.clone(),
-            pushes: push.clone(),
-            plugins: plugins.clone(),
-            grants: grants.clone(),
-            members: roster.clone(),
-            status: status.clone(),
-            machine: machine.clone(),
-            clock: clock.clone(),
-            limits: parts::param_limits(node.settings),
-            port: *port,
-        }),
+        services: registry.services.clone(),
         plugins: Arc::new(Plugins {
             plugins: plugins.clone(),
             grants: grants.clone(),
@@ -69,7 +48,7 @@ fn rooms(
             links: links.clone(),
         }),
         lookup: Arc::new(registry.lookup.clone()),
-        configs: Centre::new(configs.clone(), status.clone(), used, links.clone()),
+        configs: Centre::new(configs.clone(), status.clone(), used, registry.services.peers.clone()),
         access: Arc::new(Access::clone(access)),
         core: Arc::new(Core {
             members: roster.clone(),
@@ -78,12 +57,7 @@ fn rooms(
             access: access.clone(),
             history_days: node.settings.config.history.as_secs() / (24 * 3600),
         }),
-        loader: Arc::new(Loader {
-            grpc: grpc.clone(),
-            members: roster.clone(),
-            machine: machine.clone(),
-            clock: clock.clone(),
-        }),
+        loader: registry.loader.clone(),
         store: Arc::new(store.clone()),
         cluster: Arc::new(Cluster {
             overview: overview.clone(),

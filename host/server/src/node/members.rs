@@ -43,6 +43,8 @@ pub(super) async fn join(
 /// What this node answers other members.
 fn answers(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: Overview) -> Answers {
     let mut answers = Answers::default();
+    muster_registry::http::member_requests(&mut answers, &registry.services);
+    registry.loader.member_requests(&mut answers);
     let targets = Arc::new(node.settings.health.targets.clone());
     let observer = Observer::new(registry.plugins.clone(), node.secrets.clone(), targets);
     answers.on(LOOK, move |look| {

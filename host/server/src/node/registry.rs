@@ -2,8 +2,9 @@
 
 use super::error::StartError;
 use super::parts::{self, Common, LoadedPlugins};
+use crate::http::Loader;
 use arc_swap::ArcSwap;
-use muster_cluster::{Members, Roster};
+use muster_cluster::{Members, Peers, Roster};
 use muster_config::Configs;
 use muster_config::grpc::Listeners;
 use muster_core::cluster::NodeId;
@@ -19,7 +20,7 @@ use muster_registry::lookup::LookupHandle;
 use muster_registry::naming::{self, Executors, NamingHandle, Published, Pusher, Requests};
 use muster_registry::rollout::{self, Files, Lives, Rollouts};
 use muster_registry::udp::{UdpOptions, UdpPush};
-use muster_registry::{grpc, opinions, probe};
+use muster_registry::{grpc, http, opinions, probe};
 use muster_wasm::PluginHost;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -37,7 +38,6 @@ pub(super) struct Inbox {
 /// A registry that runs.
 pub(super) struct Registry {
     pub(super) naming: NamingHandle,
-    pub(super) lists: Lists,
     pub(super) push: UdpPush,
     pub(super) grpc: Arc<Server>,
     pub(super) plugins: PluginHost,
@@ -49,6 +49,9 @@ pub(super) struct Registry {
     pub(super) members: Members,
     pub(super) roster: Roster,
     pub(super) lookup: LookupHandle,
+    /// State of the routes that also answer other members, and so must exist before this node joins them.
+    pub(super) services: Arc<http::Services>,
+    pub(super) loader: Arc<Loader>,
 }
 
 pub(super) async fn start(
@@ -154,9 +157,31 @@ pub(super) async fn start(
     members.identify(id);
     members.tell("raftMetaData", muster_cluster::raft_info(&store.status()));
     let roster = Roster::new(members.list(), Arc::clone(&node.status), clock.clone());
+    let services = Arc::new(http::Services {
+        naming: naming.clone(),
+        lists,
+        pushes: push.clone(),
+        plugins: plugins.clone(),
+        grants: grants.clone(),
+        members: roster.clone(),
+        peers: Peers::new(id, roster.clone(), links.clone()),
+        grpc: server.clone(),
+        status: node.status.clone(),
+        machine: Arc::default(),
+        clock: clock.clone(),
+        limits: parts::param_limits(settings),
+        port: node.port,
+    });
+    let loader = Arc::new(Loader {
+        grpc: server.clone(),
+        grpc_enabled: settings.grpc.enabled,
+        peers: services.peers.clone(),
+        status: node.status.clone(),
+        machine: services.machine.clone(),
+        clock: clock.clone(),
+    });
     Ok(Registry {
         naming,
-        lists,
         push,
         grpc: server,
         plugins,
@@ -168,6 +193,8 @@ pub(super) async fn start(
         members,
         roster,
         lookup,
+        services,
+        loader,
     })
 }
 

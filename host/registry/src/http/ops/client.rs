@@ -1,13 +1,21 @@
 //! Clients: who publishes what, who subscribes to what.
 
+use super::subscribers::{self, SubscriberQuery};
+use crate::http::Services;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms;
+use arcstr::ArcStr;
+use muster_cluster::{Aggregated, Subject};
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::naming::{PublisherView, Subscription};
 use muster_core::time::Millis;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+
+/// Requests the details of a connection from the member that holds it.
+pub(crate) const CONNECTION: Subject = Subject { name: "connection", is_old: false };
 
 /// Ids of all clients, sorted.
 ///
@@ -39,6 +47,33 @@ pub(crate) async fn seen(call: &Call<'_>) -> Result<(ClientId, Millis), ApiError
     let seen = call.app.naming.step(move |naming, _| naming.last_seen(&key)).await?;
     let seen = seen.ok_or_else(|| unknown(&id))?;
     Ok((id, call.app.clock.date_of(seen)))
+}
+
+/// What an SDK reported when it connected.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ConnectionDetails {
+    pub(crate) version: ArcStr,
+    pub(crate) app: ArcStr,
+}
+
+/// Returns the details of a client that is a connection, from whichever member holds it.
+pub(crate) async fn connection(app: &Services, id: &ClientId) -> Aggregated<Option<ConnectionDetails>> {
+    let ClientId::Connection(id) = id else { return Aggregated::complete(None) };
+    if let Some(details) = local_connection(app, id) {
+        return Aggregated::complete(Some(details));
+    }
+    let responses = app.peers.ask_all::<Option<ConnectionDetails>>(CONNECTION, id).await;
+    let found = responses.map(|responses| responses.into_iter().find_map(|response| response.value));
+    if found.value.is_some() { Aggregated::complete(found.value) } else { found }
+}
+
+/// Answers [`CONNECTION`].
+pub(crate) async fn respond(app: Arc<Services>, id: String) -> Option<Option<ConnectionDetails>> {
+    Some(local_connection(&app, &id))
+}
+
+fn local_connection(app: &Services, id: &str) -> Option<ConnectionDetails> {
+    app.grpc.describe(id).map(|(version, app)| ConnectionDetails { version, app })
 }
 
 /// What a client publishes.
@@ -84,13 +119,14 @@ pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, Ap
     Ok(found.into_iter().filter(|view| at.fits(&view.instance.ip, view.instance.port)).collect())
 }
 
-/// Who subscribes to a service, at `ip` and `port` where those are given.
+/// Who subscribes to a service at this node, at `ip` and `port` where those are given.
 ///
 /// # Errors
 /// Bad parameters, or a node that cannot answer.
 pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let at = At::read(call)?;
-    let found = super::service::subscribers(call).await?;
+    let query = SubscriberQuery { service: forms::service(call)?, ip: None };
+    let found = subscribers::local(call.app, &query).await?;
     Ok(found.into_iter().filter(|one| at.fits(&one.ip, one.port)).collect())
 }
 

@@ -7,3 +7,4 @@ pub(crate) mod health;
 pub(crate) mod instance;
 pub(crate) mod operator;
 pub(crate) mod service;
+pub(crate) mod subscribers;

@@ -3,6 +3,7 @@
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
+use crate::http::forms;
 use crate::http::params::is_true;
 use crate::http::router::Version;
 use crate::naming::WriteError;
@@ -67,11 +68,13 @@ pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
     if is_true(call.params.or("onlyStatus", "true")) {
         return Ok(json!({ "status": status }));
     }
-    let counters = call.app.naming.step(|naming, _| naming.counters()).await?;
+    let (counters, (own_clients, own_instances)) =
+        call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;
     let mut fields = numbers(&counters);
+    fields.insert("responsibleClientCount".into(), own_clients.into());
     fields.insert("status".into(), status.into());
     if call.version == Version::V1 {
-        fields.insert("responsibleInstanceCount".into(), counters.instances.into());
+        fields.insert("responsibleInstanceCount".into(), own_instances.into());
     }
     if call.version != Version::V3 {
         let load = call.app.machine.load(call.app.clock.now());
@@ -91,12 +94,37 @@ fn numbers(counters: &Counters) -> Map<String, Value> {
         ("connectionBasedClientCount", counters.connections),
         ("ephemeralIpPortClientCount", counters.ephemeral_addresses),
         ("persistentIpPortClientCount", counters.persistent_addresses),
-        ("responsibleClientCount", counters.clients),
     ];
     named.into_iter().map(|(name, number)| (name.to_owned(), number.into())).collect()
 }
 
-/// The member that owns a client; a node on its own owns all.
-pub(crate) fn responsible(call: &Call<'_>) -> Value {
-    json!({ "responsibleServer": call.app.members.address() })
+/// Names the member that probes the client at `ip` and `port`, or checks its heartbeats (N169).
+///
+/// # Errors
+/// Bad parameters, or a node that cannot answer.
+pub(crate) async fn responsible_for_client(call: &Call<'_>) -> Result<Value, ApiError> {
+    let (ip, port) = forms::address(call)?;
+    responsible(call, ip.to_owned(), port).await
+}
+
+/// Answers the 1.x query for the member that is responsible for a service.
+///
+/// Members are responsible for addresses, not services, so this names the member of the service's first instance.
+/// Without instances the name is hashed, so that all members still agree.
+///
+/// # Errors
+/// Bad parameters, or a node that cannot answer.
+pub(crate) async fn responsible_for_service(call: &Call<'_>) -> Result<Value, ApiError> {
+    let service = forms::service(call)?;
+    let first = call.app.published().get(&service).and_then(|found| {
+        found.snapshot.instances.iter().next().map(|instance| (instance.ip.to_string(), instance.port))
+    });
+    let (host, port) = first.unwrap_or_else(|| (service.grouped(), 0));
+    responsible(call, host, port).await
+}
+
+async fn responsible(call: &Call<'_>, ip: String, port: u16) -> Result<Value, ApiError> {
+    let peers = &call.app.peers;
+    let member = call.app.naming.step(move |naming, _| naming.responsible_member(&ip, port)).await?;
+    Ok(json!({ "responsibleServer": peers.address_of(member.unwrap_or(peers.own_id())) }))
 }

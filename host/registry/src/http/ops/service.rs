@@ -8,7 +8,7 @@ use crate::http::forms::{self, ServiceForm};
 use crate::http::views::SelectorView;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
-use muster_core::naming::{ServiceSnapshot, Subscription};
+use muster_core::naming::ServiceSnapshot;
 use muster_core::service::{ClusterSettings, ServiceMetadata};
 use serde_json::Value;
 use std::sync::Arc;
@@ -139,15 +139,6 @@ pub(crate) fn names_of_group(call: &Call<'_>) -> Vec<String> {
     let services = call.app.published().of_namespace(forms::namespace(call));
     let keys = services.iter().map(|service| &service.snapshot.key);
     keys.filter(|key| key.group() == group && call.sees(*key)).map(|key| key.name().to_owned()).collect()
-}
-
-/// Who subscribes to a service.
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
-pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
-    let service = forms::service(call)?;
-    Ok(call.app.naming.step(move |naming, _| naming.subscribers(&service)).await?)
 }
 
 #[cfg(test)]

@@ -17,8 +17,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
         table.read(ADMIN, GET, path("switches"), Run::Now(|call| reply::json(&*ops::switches(call))));
         table.write(ADMIN, PUT, path("switches"), later!(set_switch));
         table.read(CLIENT, GET, path("metrics"), later!(metrics));
-        table.read(ADMIN, GET, path("distro/client"), Run::Now(|call| reply::json(&ops::responsible(call))));
-        table.read(ADMIN, GET, path("distro/server"), Run::Now(|call| reply::json(&ops::responsible(call))));
+        table.read(ADMIN, GET, path("distro/client"), later!(responsible));
+        table.read(ADMIN, GET, path("distro/server"), later!(responsible));
         table.read(ADMIN, GET, path("servers"), Run::Now(servers));
         table.read(ADMIN, GET, path("push/state"), Run::Now(push_state));
         table.read(ADMIN, GET, path("server/status"), Run::Now(|_| Ok(reply::ok())));
@@ -32,6 +32,20 @@ async fn set_switch(call: &Call<'_>) -> Outcome {
 
 async fn metrics(call: &Call<'_>) -> Outcome {
     reply::json(&ops::metrics(call).await?)
+}
+
+/// `distro/server` takes a service or an address. A standalone node is responsible for everything and needs neither.
+async fn responsible(call: &Call<'_>) -> Outcome {
+    if call.app.peers.is_standalone() {
+        return reply::json(&json!({ "responsibleServer": call.app.members.address() }));
+    }
+    let by_service = call.params.get("ip").is_none() && call.path.ends_with("server");
+    let found = if by_service {
+        ops::responsible_for_service(call).await
+    } else {
+        ops::responsible_for_client(call).await
+    };
+    reply::json(&found?)
 }
 
 fn servers(call: &Call<'_>) -> Outcome {

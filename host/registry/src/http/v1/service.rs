@@ -4,10 +4,11 @@ use super::ADMIN;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::forms;
-use crate::http::ops::{catalog, service as ops};
+use crate::http::ops::{catalog, service as ops, subscribers};
 use crate::http::reply;
 use crate::http::router::{DELETE, GET, Outcome, POST, PUT, Run, Table};
 use crate::http::views::{SelectorView, SubscriberView};
+use muster_cluster::Aggregated;
 use muster_core::instance::Metadata;
 use muster_protocols::later;
 use serde::Serialize;
@@ -122,12 +123,11 @@ struct Subscribers<'a> {
     count: usize,
 }
 
-/// With `aggregation` the other members would be asked too; a node on its own knows all subscribers.
 async fn subscribers(call: &Call<'_>) -> Result<reply::Reply, ApiError> {
     let page = forms::page(call, 1, 1000)?;
-    let found = ops::subscribers(call).await?;
-    let views: Vec<SubscriberView<'_>> = found.iter().map(|one| SubscriberView::from(&**one)).collect();
-    reply::json(&Subscribers { subscribers: page.of(&views), count: views.len() })
+    let Aggregated { value: found, missing } = subscribers::list(call).await?;
+    let views: Vec<_> = page.of(&found).iter().map(|one| SubscriberView::from(&*one.subscription)).collect();
+    reply::json(&Aggregated { value: Subscribers { subscribers: &views, count: found.len() }, missing })
 }
 
 async fn update_cluster(call: &Call<'_>) -> Outcome {

@@ -4,12 +4,13 @@ use super::V3;
 use crate::http::call::Call;
 use crate::http::forms;
 use crate::http::ops::instance::BatchEdit;
-use crate::http::ops::{catalog, checker, client, instance, operator, service};
+use crate::http::ops::{catalog, checker, client, instance, operator, service, subscribers};
 use crate::http::reply;
 use crate::http::router::{DELETE, GET, Outcome, POST, PUT, Run, Table};
 use crate::http::v2::{self, each};
 use crate::http::views::{PageView, SubscriberViewV3, address_of};
 use crate::wire::Hosts;
+use muster_cluster::Aggregated;
 use muster_core::access::Thing;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
@@ -65,7 +66,7 @@ fn client_routes(table: &mut Table<'_>) {
     table.read(V3, GET, publishers, later!(publishers_of));
     let subscribers = path("/service/subscriber/list");
     table.read(V3, GET, subscribers, later!(subscribers_of));
-    table.read(V3, GET, path("/distro"), Run::Now(responsible));
+    table.read(V3, GET, path("/distro"), later!(responsible));
 }
 
 fn detail(call: &Call<'_>) -> Outcome {
@@ -112,13 +113,14 @@ fn service_list(call: &Call<'_>) -> Outcome {
 
 async fn subscribers(call: &Call<'_>) -> Outcome {
     let page = forms::page(call, 1, 100)?;
-    let found = service::subscribers(call).await?;
-    reply::data(&PageView {
+    let Aggregated { value: found, missing } = subscribers::list(call).await?;
+    let value = PageView {
         total_count: found.len(),
         page_number: page.number,
         pages_available: page.pages(found.len()),
-        page_items: page.of(&found).iter().map(|one| SubscriberViewV3::from(&**one)).collect(),
-    })
+        page_items: page.of(&found).iter().map(|one| SubscriberViewV3::from(&*one.subscription)).collect(),
+    };
+    reply::data(&Aggregated { value, missing })
 }
 
 async fn update_cluster(call: &Call<'_>) -> Outcome {
@@ -133,16 +135,19 @@ async fn client_detail(call: &Call<'_>) -> Outcome {
         ClientId::Address { .. } => ("ipPort", None),
         ClientId::Connection(_) => ("connection", Some("GRPC")),
     };
-    reply::data(&json!({
-        "clientId": id.to_string(),
-        "ephemeral": id.is_ephemeral(),
-        "lastUpdatedTime": seen,
-        "clientType": kind,
-        "connectType": transport,
-        "appName": null,
-        "version": null,
-        "clientIp": ip,
-        "clientPort": port.parse::<u16>().unwrap_or(0),
+    let connection = client::connection(call.app, &id).await;
+    reply::data(&connection.map(|connection| {
+        json!({
+            "clientId": id.to_string(),
+            "ephemeral": id.is_ephemeral(),
+            "lastUpdatedTime": seen,
+            "clientType": kind,
+            "connectType": transport,
+            "appName": connection.as_ref().map(|details| &details.app),
+            "version": connection.as_ref().map(|details| &details.version),
+            "clientIp": ip,
+            "clientPort": port.parse::<u16>().unwrap_or(0),
+        })
     }))
 }
 
@@ -196,7 +201,6 @@ async fn subscribers_of(call: &Call<'_>) -> Outcome {
     each(client::subscribers(call).await?, |one| subscriber(one))
 }
 
-fn responsible(call: &Call<'_>) -> Outcome {
-    forms::address(call)?;
-    reply::data(&operator::responsible(call))
+async fn responsible(call: &Call<'_>) -> Outcome {
+    reply::data(&operator::responsible_for_client(call).await?)
 }

@@ -2,7 +2,7 @@
 
 mod admin;
 mod client;
-mod explain;
+pub(super) mod explain;
 mod filters;
 mod grants;
 mod labels;

@@ -1,19 +1,57 @@
 //! `/v3/admin/muster/explain`: why an instance has the health it has, and why a subscriber sees the list it sees.
+//!
+//! Only the responsible member has an instance's check history, and only a subscriber's member has the state of its filter.
+//! That member writes the explanation, so it is the same wherever it is requested. If it does not answer, this node returns
+//! its own view and names it in `missingMembers`.
 
 mod views;
 
 use super::V3;
 use crate::filters::Who;
+use crate::http::Services;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms;
+use crate::http::ops::subscribers::{self, SubscriberQuery};
 use crate::http::params::is_true;
 use crate::http::reply;
 use crate::http::router::{GET, Outcome, Table};
+use muster_cluster::{Aggregated, MissingMember, Peers, Subject, fits_in_response};
+use muster_core::ServiceKey;
+use muster_core::cluster::NodeId;
+use muster_core::naming::Explanation;
 use muster_protocols::later;
-use serde_json::json;
-use views::{as_seen, explained, on_lists};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// Requests the explanation of an instance from the member that is responsible for it.
+pub(crate) const INSTANCE: Subject = Subject { name: "explain-instance", is_old: false };
+/// Requests the explanation of a list from the member that serves the subscriber.
+pub(crate) const SUBSCRIBER: Subject = Subject { name: "explain-subscriber", is_old: false };
+
+/// A member's explanation, or the reason why it has none.
+type MemberResponse = Result<Value, String>;
+
+/// Identifies an instance.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct InstanceQuery {
+    service: ServiceKey,
+    ip: String,
+    port: u16,
+}
+
+/// Describes a subscriber and the list that it asks for.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ListQuery {
+    service: ServiceKey,
+    ip: String,
+    app: String,
+    agent: String,
+    clusters: String,
+    healthy_only: bool,
+}
 
 /// Adds the routes.
 pub(super) fn routes(table: &mut Table<'_>) {
@@ -23,48 +61,152 @@ pub(super) fn routes(table: &mut Table<'_>) {
 
 /// Why an instance has the health it has: every number of its check with where it comes from, the counts so far, the
 /// last verdicts, damping, the protection of its service, and what a list says of it in the end.
-pub(super) async fn instance(call: &Call<'_>) -> Outcome {
+async fn instance(call: &Call<'_>) -> Outcome {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
-    let (key, address) = (service.clone(), ip.to_owned());
-    let found = call.app.naming.step(move |naming, now| naming.explain(now, &key, &address, port)).await?;
-    let missing = || ApiError::not_found(codes::INSTANCE_NOT_FOUND, "no matched ip found!");
-    let found = found.ok_or_else(missing)?;
-    let mut shown = explained(&found, &call.app.clock)?;
-    if let Some(judge) = found.judged_by {
-        let judges = call.app.members.members(|one| one.id == Some(judge));
-        shown["judgedBy"] = judges.into_iter().next().map(|one| one.address).into();
+    let (query, peers) = (InstanceQuery { service, ip: ip.to_owned(), port }, &call.app.peers);
+    let aggregation = forms::aggregation(call)?;
+    let (found, local) = explain_instance(call.app, &query).await?;
+    let mut shown = Aggregated::complete(local);
+    let mut responsible = if found.judged_here { Some(peers.own_id()) } else { found.judged_by };
+    if aggregation && !found.judged_here {
+        match ask_responsible(peers, &query, responsible).await {
+            Ok((member, remote)) => (responsible, shown.value) = (Some(member), remote),
+            Err(missing) => {
+                // This node's copies would pass for a check that has never run and a client that has fallen silent.
+                shown.value["probe"] = Value::Null;
+                shown.value["silentMillis"] = Value::Null;
+                shown.missing = missing;
+            }
+        }
     }
-    if let Some(published) = call.app.published().get(&service) {
-        let query = call.app.lists.query("", false);
-        on_lists(&mut shown, &published.snapshot, &query, &found.instance);
-    }
+    shown.value["judgedHere"] = found.judged_here.into();
+    shown.value["judgedBy"] = member_address(peers, responsible).into();
     reply::data(&shown)
 }
 
+/// Fetches the explanation from `responsible`. The member that holds a connection is not known, so then all are asked.
+///
+/// # Errors
+/// The members that might be responsible and did not answer; none if the connection is gone.
+async fn ask_responsible(
+    peers: &Peers,
+    query: &InstanceQuery,
+    responsible: Option<NodeId>,
+) -> Result<(NodeId, Value), Vec<MissingMember>> {
+    if let Some(member) = responsible {
+        let explanation = ask(peers, member, INSTANCE, query).await.map_err(|missing| vec![missing])?;
+        return Ok((member, explanation));
+    }
+    let Aggregated { value: responses, missing } = peers.ask_all::<MemberResponse>(INSTANCE, query).await;
+    let mut explanations = responses.into_iter().filter_map(|one| Some((one.id, checked(one.value).ok()?)));
+    explanations.next().ok_or(missing)
+}
+
+/// Answers [`INSTANCE`].
+pub(crate) async fn respond_instance(app: Arc<Services>, query: InstanceQuery) -> Option<MemberResponse> {
+    Some(match explain_instance(&app, &query).await {
+        Ok((found, _)) if !found.judged_here => Err("it considers another member responsible".into()),
+        result => to_response(result.map(|(_, explanation)| explanation)),
+    })
+}
+
+/// Explains an instance with what this node knows.
+async fn explain_instance(app: &Services, query: &InstanceQuery) -> Result<(Explanation, Value), ApiError> {
+    let InstanceQuery { service, ip, port } = query.clone();
+    let found = app.naming.step(move |naming, now| naming.explain(now, &service, &ip, port)).await?;
+    let found =
+        found.ok_or_else(|| ApiError::not_found(codes::INSTANCE_NOT_FOUND, "no matched ip found!"))?;
+    let mut shown = views::explained(&found, &app.clock)?;
+    if let Some(published) = app.published().get(&query.service) {
+        views::on_lists(&mut shown, &published.snapshot, &app.lists.query("", false), &found.instance);
+    }
+    Ok((found, shown))
+}
+
 /// Why a subscriber sees what it sees, step by step.
-pub(super) async fn subscriber(call: &Call<'_>) -> Outcome {
-    let service = forms::service(call)?;
+async fn subscriber(call: &Call<'_>) -> Outcome {
+    let (service, peers) = (forms::service(call)?, &call.app.peers);
     let ip = call.params.required("ip")?;
-    let missing =
-        || ApiError::not_found(codes::SERVICE_NOT_EXIST, format!("service {} not found!", service.grouped()));
-    let published = call.app.published().get(&service).ok_or_else(missing)?;
-    let key = service.clone();
-    let mut known = call.app.naming.step(move |naming, _| naming.subscribers(&key)).await?;
-    known.retain(|subscription| &*subscription.ip == ip);
-    let first = known.first();
+    let at_ip = SubscriberQuery { service: service.clone(), ip: Some(ip.to_owned()) };
+    let Aggregated { value: known, mut missing } = subscribers::find(call, &at_ip).await?;
+    let (member, first) = known.first().map(|first| (first.member, &first.subscription)).unzip();
     let or = |name: &str, known: Option<&str>| call.params.or(name, known.unwrap_or_default()).to_owned();
-    let (app, agent) = (or("app", first.map(|s| &*s.app)), or("agent", first.map(|s| &*s.agent)));
-    let clusters = or("clusters", first.map(|s| &*s.clusters));
-    let healthy_only = call.params.get("healthyOnly").is_some_and(is_true);
-    let query = call.app.lists.query(&clusters, healthy_only);
-    let who = Who { ip, app: &app, agent: &agent };
-    let explained = call.app.lists.explain(&published.snapshot, &query, &who).await;
-    let mut shown = as_seen(&published.snapshot, &query, &explained);
-    shown["namespaceId"] = service.namespace().into();
-    shown["groupName"] = service.group().into();
-    shown["serviceName"] = service.name().into();
-    shown["subscriber"] = json!({ "ip": ip, "app": app, "agent": agent, "subscriptions": known.len() });
-    shown["query"] = json!({ "clusters": clusters, "healthyOnly": healthy_only });
-    reply::data(&shown)
+    let query = ListQuery {
+        service,
+        ip: ip.to_owned(),
+        app: or("app", first.map(|s| &*s.app)),
+        agent: or("agent", first.map(|s| &*s.agent)),
+        clusters: or("clusters", first.map(|s| &*s.clusters)),
+        healthy_only: call.params.get("healthyOnly").is_some_and(is_true),
+    };
+    let remote = match member.filter(|member| *member != peers.own_id()) {
+        Some(member) => ask(peers, member, SUBSCRIBER, &query).await.map_err(|one| missing.push(one)).ok(),
+        None => None,
+    };
+    let mut shown = match remote {
+        Some(shown) => shown,
+        None => explain_list(call.app, &query).await?,
+    };
+    shown["namespaceId"] = query.service.namespace().into();
+    shown["groupName"] = query.service.group().into();
+    shown["serviceName"] = query.service.name().into();
+    shown["subscriber"] = json!({
+        "ip": ip,
+        "app": query.app,
+        "agent": query.agent,
+        "subscriptions": known.len(),
+        "member": member_address(peers, member),
+    });
+    shown["query"] = json!({ "clusters": query.clusters, "healthyOnly": query.healthy_only });
+    reply::data(&Aggregated { value: shown, missing })
+}
+
+/// Answers [`SUBSCRIBER`].
+pub(crate) async fn respond_subscriber(app: Arc<Services>, query: ListQuery) -> Option<MemberResponse> {
+    Some(to_response(explain_list(&app, &query).await))
+}
+
+/// Explains a list with this node's instances and filters.
+async fn explain_list(app: &Services, list: &ListQuery) -> Result<Value, ApiError> {
+    let missing = || {
+        ApiError::not_found(
+            codes::SERVICE_NOT_EXIST,
+            format!("service {} not found!", list.service.grouped()),
+        )
+    };
+    let published = app.published().get(&list.service).ok_or_else(missing)?;
+    let query = app.lists.query(&list.clusters, list.healthy_only);
+    let who = Who { ip: &list.ip, app: &list.app, agent: &list.agent };
+    let explained = app.lists.explain(&published.snapshot, &query, &who).await;
+    Ok(views::as_seen(&published.snapshot, &query, &explained))
+}
+
+async fn ask(
+    peers: &Peers,
+    member: NodeId,
+    subject: Subject,
+    query: &impl Serialize,
+) -> Result<Value, MissingMember> {
+    let response = peers.ask(member, subject, query).await?;
+    checked(response).map_err(|reason| MissingMember::new(&peers.address_of(member), reason))
+}
+
+fn to_response(explanation: Result<Value, ApiError>) -> MemberResponse {
+    match explanation {
+        Ok(explanation) if fits_in_response(&explanation) => Ok(explanation),
+        Ok(_) => Err("its explanation is too large for one response; ask it directly".into()),
+        Err(error) => Err(format!("it answered: {}", error.text())),
+    }
+}
+
+/// Rejects anything but an object, because setting a field of another value panics.
+fn checked(response: MemberResponse) -> MemberResponse {
+    response
+        .and_then(|value| if value.is_object() { Ok(value) } else { Err("its response is malformed".into()) })
+}
+
+/// Returns the address to show for `member`; a standalone node names none.
+fn member_address(peers: &Peers, member: Option<NodeId>) -> Option<String> {
+    member.filter(|_| !peers.is_standalone()).map(|member| peers.address_of(member))
 }

@@ -1,0 +1,250 @@
+//! Requests to the other members on behalf of an operator, with a record of those that did not answer.
+
+use crate::links::{Links, Silent};
+use crate::roster::Roster;
+use crate::subject::Subject;
+use futures_util::future::join_all;
+use muster_core::cluster::NodeId;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// Time for a member to answer. Source: Nacos's default request timeout.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum size of a response whose length depends on the data. It shares its connection with Raft's heartbeats.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+/// Maximum number of queries in flight, which bounds the memory of their responses. Further queries wait.
+const MAX_CONCURRENT_QUERIES: usize = 16;
+
+/// A member whose part of a result is missing or incomplete.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MissingMember {
+    /// Its address in the member list.
+    pub member: String,
+    /// The cause, for operators.
+    pub reason: String,
+}
+
+impl MissingMember {
+    /// Records that `member` is missing because of `reason`.
+    pub fn new(member: &str, reason: impl Display) -> Self {
+        Self { member: member.to_owned(), reason: reason.to_string() }
+    }
+}
+
+/// A result for the whole cluster. Serializes as the object `value`, plus `missingMembers` if it is incomplete.
+#[derive(Debug, Serialize)]
+pub struct Aggregated<T> {
+    /// What the members that answered know.
+    #[serde(flatten)]
+    pub value: T,
+    /// Empty if the result is complete.
+    #[serde(rename = "missingMembers", skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<MissingMember>,
+}
+
+impl<T> Aggregated<T> {
+    /// Wraps a result that lacks nothing.
+    pub fn complete(value: T) -> Self {
+        Self { value, missing: Vec::new() }
+    }
+
+    /// Converts the value and keeps the missing members.
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Aggregated<U> {
+        Aggregated { value: convert(self.value), missing: self.missing }
+    }
+}
+
+/// The response of one member.
+#[derive(Debug)]
+pub struct PeerResponse<A> {
+    /// The member's id.
+    pub id: NodeId,
+    /// Its address in the member list.
+    pub member: String,
+    /// The response.
+    pub value: A,
+}
+
+/// The start of a list: as much as fits into one response between members.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BoundedList<T> {
+    /// The items that fit.
+    pub items: Vec<T>,
+    /// Whether items were left out.
+    pub truncated: bool,
+}
+
+impl<T: Serialize> FromIterator<T> for BoundedList<T> {
+    fn from_iter<I: IntoIterator<Item = T>>(all: I) -> Self {
+        let (mut items, mut bytes) = (Vec::new(), 0_usize);
+        for item in all {
+            bytes = bytes.saturating_add(encoded_len(&item)).saturating_add(1);
+            if bytes > MAX_RESPONSE_BYTES {
+                return Self { items, truncated: true };
+            }
+            items.push(item);
+        }
+        Self { items, truncated: false }
+    }
+}
+
+/// Returns whether `value` is small enough for one response between members.
+pub fn fits_in_response(value: &impl Serialize) -> bool {
+    encoded_len(value) <= MAX_RESPONSE_BYTES
+}
+
+fn encoded_len(value: &impl Serialize) -> usize {
+    serde_json::to_vec(value).map_or(usize::MAX, |bytes| bytes.len())
+}
+
+/// Sends requests to the other members of the member list. Cheap to clone.
+///
+/// Members trust each other: the caller checks the operator's permissions.
+#[derive(Clone, Debug)]
+pub struct Peers {
+    own_id: NodeId,
+    roster: Roster,
+    links: Option<Links>,
+    permits: Arc<Semaphore>,
+}
+
+impl Peers {
+    /// Creates the handle. A standalone node has no `links`.
+    pub fn new(own_id: NodeId, roster: Roster, links: Option<Links>) -> Self {
+        Self { own_id, roster, links, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_QUERIES)) }
+    }
+
+    /// Returns the id of this node.
+    pub fn own_id(&self) -> NodeId {
+        self.own_id
+    }
+
+    /// Returns whether this node is not part of a cluster.
+    pub fn is_standalone(&self) -> bool {
+        self.links.is_none()
+    }
+
+    /// Returns the address of a member, which may be this node; its id if it has just left the member list.
+    pub fn address_of(&self, id: NodeId) -> String {
+        let found = self.roster.members(|member| member.id == Some(id));
+        found.into_iter().next().map_or_else(|| id.to_string(), |member| member.address)
+    }
+
+    /// Sends a request to one other member.
+    ///
+    /// # Errors
+    /// The member is unreachable, does not answer in time, or runs a release that does not know `subject`.
+    pub async fn ask<A: DeserializeOwned>(
+        &self,
+        id: NodeId,
+        subject: Subject,
+        request: &impl Serialize,
+    ) -> Result<A, MissingMember> {
+        let _permit = self.permits.acquire().await;
+        self.send(id, subject, request).await.map_err(|error| MissingMember::new(&self.address_of(id), error))
+    }
+
+    /// Sends a request to all other members at once. Each of them is either among the responses or missing.
+    pub async fn ask_all<A: DeserializeOwned>(
+        &self,
+        subject: Subject,
+        request: &impl Serialize,
+    ) -> Aggregated<Vec<PeerResponse<A>>> {
+        let _permit = self.permits.acquire().await;
+        let mut members = self.roster.members(|_| true);
+        // A member may be listed under several addresses.
+        let mut seen = BTreeSet::from([self.own_id]);
+        members.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
+        let requests = members.into_iter().map(|member| async move {
+            let missing = |error| MissingMember::new(&member.address, error);
+            let id = member.id.ok_or(Silent::NotMet).map_err(missing)?;
+            let value = self.send(id, subject, request).await.map_err(missing)?;
+            Ok(PeerResponse { id, member: member.address, value })
+        });
+        let mut all = Aggregated::complete(Vec::new());
+        for result in join_all(requests).await {
+            match result {
+                Ok(response) => all.value.push(response),
+                Err(missing) => all.missing.push(missing),
+            }
+        }
+        all
+    }
+
+    async fn send<A: DeserializeOwned>(
+        &self,
+        id: NodeId,
+        subject: Subject,
+        request: &impl Serialize,
+    ) -> Result<A, Silent> {
+        self.links.as_ref().ok_or(Silent::NotMet)?.ask(id, subject, request, TIMEOUT).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::frame::{Frame, own};
+    use crate::subject::Body;
+    use arc_swap::ArcSwap;
+    use muster_base::clock::Clock;
+    use muster_base::member::{Member, MemberState};
+    use serde_json::json;
+
+    #[tokio::test]
+    async fn every_other_member_answers_once_or_is_missing() {
+        let member = |(port, id): (u16, Option<u64>)| Member {
+            id: id.map(NodeId),
+            ..Member::new("127.0.0.1", port, MemberState::Up)
+        };
+        // This node, a member with two addresses, an older release, an unreachable member, and one never reached.
+        let list = [(1, Some(1)), (2, Some(2)), (22, Some(2)), (3, Some(3)), (4, Some(4)), (5, None)];
+        let list = Arc::new(ArcSwap::from_pointee(list.map(member).to_vec()));
+        let links = Links::default();
+        let roster = Roster::new(list, Arc::default(), Clock::system());
+        let peers = Peers::new(NodeId(1), roster, Some(links.clone()));
+        let mut queues = [2, 3].map(|id| links.admit(NodeId(1), NodeId(id), 1, NodeId(1), None).unwrap().1);
+        let respond = async {
+            let bodies = [(2, Body::new("count", &7).unwrap()), (3, Body::bare(own::UNKNOWN))];
+            for (queue, (id, body)) in queues.iter_mut().zip(bodies) {
+                let Some(Frame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
+                links.answered(NodeId(id), call, body);
+            }
+        };
+        let subject = Subject { name: "count", is_old: true };
+        let (all, ()) = tokio::join!(peers.ask_all::<u32>(subject, &()), respond);
+
+        let responses: Vec<_> = all.value.iter().map(|one| (one.member.as_str(), one.value)).collect();
+        assert_eq!(responses, [("127.0.0.1:2", 7)]);
+        let missing = [
+            MissingMember::new("127.0.0.1:3", Silent::Older),
+            MissingMember::new("127.0.0.1:4", Silent::NoAnswer),
+            MissingMember::new("127.0.0.1:5", Silent::NotMet),
+        ];
+        assert_eq!(all.missing, missing);
+    }
+
+    #[test]
+    fn only_an_incomplete_result_has_missing_members() {
+        let mut result = Aggregated::complete(json!({"count": 1}));
+        assert_eq!(json!(result), json!({"count": 1}));
+        result.missing.push(MissingMember::new("127.0.0.1:2", "down"));
+        let missing = json!([{"member": "127.0.0.1:2", "reason": "down"}]);
+        assert_eq!(json!(result), json!({"count": 1, "missingMembers": missing}));
+    }
+
+    #[test]
+    fn a_list_is_truncated_at_the_size_limit() {
+        let item = "x".repeat(MAX_RESPONSE_BYTES / 4);
+        let three: BoundedList<_> = std::iter::repeat_n(&item, 3).collect();
+        assert_eq!((three.items.len(), three.truncated), (3, false));
+        let endless: BoundedList<_> = std::iter::repeat(&item).collect();
+        assert_eq!((endless.items.len(), endless.truncated), (3, true));
+        assert!(fits_in_response(&endless) && !fits_in_response(&[&item; 4]));
+    }
+}

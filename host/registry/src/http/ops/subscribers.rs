@@ -1,0 +1,118 @@
+//! The subscribers of a service on all members. A subscription is known only to the member that serves it.
+
+use crate::http::Services;
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::forms;
+use arcstr::ArcStr;
+use muster_cluster::{Aggregated, BoundedList, MissingMember, Subject};
+use muster_core::cluster::NodeId;
+use muster_core::naming::Subscription;
+use muster_core::{ClientId, ServiceKey};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Requests the subscribers that a member serves.
+pub(crate) const SUBSCRIBERS: Subject = Subject { name: "subscribers", is_old: false };
+
+const TRUNCATED: &str = "it has more subscribers than fit into one response; ask it with aggregation=false";
+
+/// Selects the subscribers of a service, or only those at `ip`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SubscriberQuery {
+    pub(crate) service: ServiceKey,
+    pub(crate) ip: Option<String>,
+}
+
+/// A subscription as it is sent between members.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SubscriberRecord {
+    client: ClientId,
+    ip: ArcStr,
+    port: u16,
+    clusters: ArcStr,
+    agent: ArcStr,
+    app: ArcStr,
+}
+
+impl SubscriberRecord {
+    fn new(subscription: &Subscription) -> Self {
+        let Subscription { client, service: _, ip, port, clusters, agent, app } = subscription.clone();
+        Self { client, ip, port, clusters, agent, app }
+    }
+
+    fn into_subscription(self, service: ServiceKey) -> Subscription {
+        let Self { client, ip, port, clusters, agent, app } = self;
+        Subscription { client, service, ip, port, clusters, agent, app }
+    }
+}
+
+/// A subscription and the member that serves it.
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    pub(crate) member: NodeId,
+    pub(crate) subscription: Arc<Subscription>,
+}
+
+/// Returns the subscribers of the service that the request names.
+///
+/// # Errors
+/// Bad parameters, or a node that cannot answer.
+pub(crate) async fn list(call: &Call<'_>) -> Result<Aggregated<Vec<Subscriber>>, ApiError> {
+    find(call, &SubscriberQuery { service: forms::service(call)?, ip: None }).await
+}
+
+/// Returns the matching subscribers, in the same order on every member. With `aggregation=false`, only this node's.
+///
+/// # Errors
+/// Bad parameters, or a node that cannot answer.
+pub(crate) async fn find(
+    call: &Call<'_>,
+    query: &SubscriberQuery,
+) -> Result<Aggregated<Vec<Subscriber>>, ApiError> {
+    let peers = &call.app.peers;
+    let own = local(call.app, query).await?.into_iter();
+    let mut found: Vec<_> =
+        own.map(|subscription| Subscriber { member: peers.own_id(), subscription }).collect();
+    if !forms::aggregation(call)? {
+        return Ok(Aggregated::complete(found));
+    }
+    let Aggregated { value: responses, mut missing } =
+        peers.ask_all::<BoundedList<SubscriberRecord>>(SUBSCRIBERS, query).await;
+    for response in responses {
+        if response.value.truncated {
+            missing.push(MissingMember::new(&response.member, TRUNCATED));
+        }
+        found.extend(response.value.items.into_iter().map(|record| Subscriber {
+            member: response.id,
+            subscription: Arc::new(record.into_subscription(query.service.clone())),
+        }));
+    }
+    found.sort_by(|a, b| (&a.subscription.client, a.member).cmp(&(&b.subscription.client, b.member)));
+    // A UDP client subscribes at every member that it polls.
+    found.dedup_by(|a, b| a.subscription.client == b.subscription.client);
+    Ok(Aggregated { value: found, missing })
+}
+
+/// Answers [`SUBSCRIBERS`].
+pub(crate) async fn respond(
+    app: Arc<Services>,
+    query: SubscriberQuery,
+) -> Option<BoundedList<SubscriberRecord>> {
+    let found = local(&app, &query).await.ok()?;
+    Some(found.iter().map(|subscription| SubscriberRecord::new(subscription)).collect())
+}
+
+/// Returns the matching subscribers that this node serves.
+///
+/// # Errors
+/// A node that cannot answer.
+pub(crate) async fn local(
+    app: &Services,
+    query: &SubscriberQuery,
+) -> Result<Vec<Arc<Subscription>>, ApiError> {
+    let service = query.service.clone();
+    let mut found = app.naming.step(move |naming, _| naming.subscribers(&service)).await?;
+    found.retain(|subscription| query.ip.as_deref().is_none_or(|ip| ip == &*subscription.ip));
+    Ok(found)
+}
