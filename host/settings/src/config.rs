@@ -56,6 +56,30 @@ fn rule(section: &mut Section<'_>) -> SyntaxRule {
         |key| section.optional::<String>(key).map(|text| Pattern::wild(&text)).unwrap_or_default();
     let (group, data_id) = (pattern("group"), pattern("data-id"));
     let namespace: Option<String> = section.optional("namespace");
-    let namespace = namespace.map(|id| canonical_namespace(&id).to_owned());
+    let namespace = namespace.map(|id| Pattern::wild(canonical_namespace(&id))).unwrap_or_default();
     SyntaxRule { namespace, group, data_id, check: section.required("syntax").unwrap_or_default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Settings;
+    use muster_core::config::ConfigKey;
+
+    #[test]
+    fn the_namespace_of_a_rule_is_a_pattern() {
+        let refused_in = |pattern: &str| {
+            let text = format!("[[config.rule]]\nnamespace = \"{pattern}\"\nsyntax = \"refuse\"\n");
+            let rules = Settings::parse("m.toml", &text, std::iter::empty::<(String, String)>())
+                .unwrap()
+                .config
+                .syntax;
+            ["public", "prod", "prod-eu"]
+                .map(|id| rules.of(&ConfigKey::new(id, "G", "a")) == SyntaxCheck::Refuse)
+        };
+        assert_eq!(refused_in("*"), [true, true, true]);
+        assert_eq!(refused_in("prod-*"), [false, false, true]);
+        assert_eq!(refused_in("prod"), [false, true, false]);
+        assert_eq!(refused_in(""), [true, false, false]);
+    }
 }

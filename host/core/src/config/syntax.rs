@@ -17,9 +17,9 @@ pub enum SyntaxCheck {
 /// What counts for some configurations; what is left out fits all.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyntaxRule {
-    /// namespace id
-    pub namespace: Option<String>,
-    /// `*` stands for anything
+    /// namespace id; `*` stands for anything
+    pub namespace: Pattern,
+    /// the same
     pub group: Pattern,
     /// the same
     pub data_id: Pattern,
@@ -40,7 +40,7 @@ impl SyntaxRules {
     /// What counts for `key`.
     pub fn of(&self, key: &ConfigKey) -> SyntaxCheck {
         let fits = |rule: &&SyntaxRule| {
-            rule.namespace.as_deref().is_none_or(|namespace| namespace == key.namespace())
+            rule.namespace.matches(key.namespace())
                 && rule.group.matches(key.group())
                 && rule.data_id.matches(key.data_id())
         };
