@@ -245,13 +245,13 @@ fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
 pub(super) async fn export(call: &Call<'_>, style: Style) -> Outcome {
     let keys = selected(call)?;
     let turn = search::look_into_texts(call)?;
-    let (source, stream) = stream();
+    let (mut source, stream) = stream();
     let configs = call.app.configs.clone();
     let count = keys.len();
     // It ends with the connection, and when the store is closed.
     tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        match configs.write_out(keys, style, source) {
+        match configs.write_out(keys, style, &mut source).and_then(|()| source.finish()) {
             Ok(()) => tracing::info!(count, "configurations were exported"),
             Err(error) => tracing::warn!(%error, "an export was not finished"),
         }

@@ -222,7 +222,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     async fn body(error: &ApiError, dialect: Dialect) -> String {
-        let Ok(bytes) = error.render(dialect).into_body().collect().await;
+        let bytes = error.render(dialect).into_body().collect().await.unwrap();
         String::from_utf8(bytes.to_bytes().to_vec()).unwrap()
     }
 

@@ -2,15 +2,14 @@
 
 use super::codes::{self, Code};
 use super::error::ApiError;
-use super::stream::{Source, Stream, stream};
+use super::stream::{Aborted, Source, Stream, stream};
 use crate::around::around;
 use bytes::Bytes;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body::{Frame, SizeHint};
 use serde::Serialize;
-use std::convert::Infallible;
-use std::io::{self, Write};
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -79,20 +78,20 @@ impl Body {
 
 impl http_body::Body for Body {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = Aborted;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, Aborted>>> {
         let next = match self.0.as_deref_mut() {
             Some(Content::Pieces(pieces)) => {
-                pieces.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take)
+                pieces.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take).map(Ok)
             }
             Some(Content::Stream(stream)) => ready!(stream.poll_next(context)),
             None => None,
         };
-        Poll::Ready(next.map(|piece| Ok(Frame::data(piece))))
+        Poll::Ready(next.map(|piece| piece.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -133,7 +132,7 @@ pub fn empty(status: StatusCode) -> Reply {
 pub fn json_while_sent(write: impl FnOnce(&mut Source) -> serde_json::Result<()> + Send + 'static) -> Reply {
     let (mut source, stream) = stream();
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = write(&mut source).map_err(io::Error::from).and_then(|()| source.flush()) {
+        if let Err(error) = write(&mut source).map_err(io::Error::from).and_then(|()| source.finish()) {
             tracing::debug!(%error, "an answer was not sent to its end");
         }
     });
@@ -273,7 +272,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     async fn body_of(reply: Reply) -> String {
-        let Ok(bytes) = reply.into_body().collect().await;
+        let bytes = reply.into_body().collect().await.unwrap();
         String::from_utf8(bytes.to_bytes().to_vec()).unwrap()
     }
 

@@ -1,12 +1,15 @@
 //! Bodies that are made while they are sent: written by a thread that may wait, read by the connection.
+//!
+//! A body is complete only after [`Source::finish`]. If the writer fails, panics or gives up, the body ends with an error: HTTP/1.1
+//! closes the connection without the last chunk, and HTTP/2 resets the stream.
 
 use bytes::Bytes;
 use std::fmt;
 use std::io::{self, ErrorKind, Write};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 /// Bytes that are handed over together.
@@ -16,9 +19,17 @@ const WAITING: usize = 4;
 /// How long a reader may take nothing. What it reads is held for as long.
 const STALLED: Duration = Duration::from_secs(60);
 
+/// The writer of a response body stopped before the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the response was aborted before its end")]
+pub struct Aborted;
+
 /// The end of the connection.
 pub struct Stream {
     pieces: mpsc::Receiver<Bytes>,
+    finished: oneshot::Receiver<()>,
+    /// how the body ended, once all pieces are taken
+    end: Option<Result<(), Aborted>>,
     /// dropped when all was sent, or nobody wants it any more
     open: Option<Box<dyn Send>>,
 }
@@ -34,19 +45,30 @@ impl Stream {
         self.open = Some(Box::new(open));
     }
 
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
-        let next = self.pieces.poll_recv(context);
-        if matches!(next, Poll::Ready(None)) {
-            self.open = None;
+    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Aborted>>> {
+        if let Some(end) = self.end {
+            return Poll::Ready(end.err().map(Err));
         }
-        next
+        if let Some(piece) = ready!(self.pieces.poll_recv(context)) {
+            return Poll::Ready(Some(Ok(piece)));
+        }
+        self.open = None;
+        let end = self.finished.try_recv().map_err(|_| Aborted);
+        self.end = Some(end);
+        if end.is_ok() {
+            return Poll::Ready(None);
+        }
+        // hyper discards its write buffer when a body fails. Let it flush first: the last bytes may state the cause.
+        context.waker().wake_by_ref();
+        Poll::Pending
     }
 }
 
-/// The end of the writer, which has to be on a thread that may wait. What it has not flushed is lost.
+/// The end of the writer, which has to be on a thread that may wait. Dropping it without [`Source::finish`] aborts the body.
 #[derive(Debug)]
 pub struct Source {
     pieces: mpsc::Sender<Bytes>,
+    finished: oneshot::Sender<()>,
     next: Vec<u8>,
     runtime: Handle,
 }
@@ -54,8 +76,27 @@ pub struct Source {
 /// Both ends. To be called within the runtime.
 pub fn stream() -> (Source, Stream) {
     let (sender, pieces) = mpsc::channel(WAITING);
-    let source = Source { pieces: sender, next: Vec::with_capacity(PIECE), runtime: Handle::current() };
-    (source, Stream { pieces, open: None })
+    let (finish, finished) = oneshot::channel();
+    let source = Source {
+        pieces: sender,
+        finished: finish,
+        next: Vec::with_capacity(PIECE),
+        runtime: Handle::current(),
+    };
+    (source, Stream { pieces, finished, end: None, open: None })
+}
+
+impl Source {
+    /// Flushes the body and marks it complete.
+    ///
+    /// # Errors
+    /// Fails if the reader has gone or stalled before the last piece.
+    pub fn finish(mut self) -> io::Result<()> {
+        self.flush()?;
+        // A reader may disconnect as soon as it has the last byte.
+        let _ = self.finished.send(());
+        Ok(())
+    }
 }
 
 impl Write for Source {
@@ -86,7 +127,9 @@ mod tests {
     use super::super::reply;
     use super::*;
     use http_body_util::BodyExt;
+    use hyper_util::rt::TokioIo;
     use std::sync::Arc;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[tokio::test]
     async fn what_is_written_arrives_and_is_open_until_then() {
@@ -95,16 +138,54 @@ mod tests {
         let all = written.clone();
         let writer = tokio::task::spawn_blocking(move || {
             all.chunks(1_000).try_for_each(|part| source.write_all(part))?;
-            source.flush()
+            source.finish()
         });
         let mut reply = reply::json_lines(stream);
         let open = Arc::new(());
         reply.body_mut().keep(|| Arc::clone(&open));
         assert_eq!(Arc::strong_count(&open), 2);
-        let Ok(read) = reply.into_body().collect().await;
+        let read = reply.into_body().collect().await.unwrap();
         assert!(read.to_bytes() == written);
         writer.await.unwrap().unwrap();
         assert_eq!(Arc::strong_count(&open), 1);
+    }
+
+    /// Returns the bytes that an HTTP/1.1 client receives for `reply`.
+    async fn on_the_wire(reply: reply::Reply) -> String {
+        let (mut client, server) = tokio::io::duplex(PIECE);
+        let reply = std::sync::Mutex::new(Some(reply));
+        let service = hyper::service::service_fn(|_| {
+            std::future::ready(reply.lock().unwrap().take().ok_or("one request only"))
+        });
+        let serve =
+            hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(server), service);
+        client.write_all(b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").await.unwrap();
+        let mut received = String::new();
+        // The block drops the connection when it ends, as the server does.
+        let (_, read) = tokio::join!(async { serve.await.is_ok() }, client.read_to_string(&mut received));
+        read.unwrap();
+        received
+    }
+
+    #[tokio::test]
+    async fn only_a_finished_body_ends_with_the_last_chunk() {
+        let reply = |succeeds: bool| {
+            reply::json_while_sent(move |source| {
+                source.write_all(b"[1,").and_then(|()| source.flush()).unwrap();
+                if succeeds { Ok(()) } else { Err(serde::ser::Error::custom("storage failed")) }
+            })
+        };
+        let complete = on_the_wire(reply(true)).await;
+        assert!(complete.ends_with("[1,\r\n0\r\n\r\n"), "{complete:?}");
+        let aborted = on_the_wire(reply(false)).await;
+        assert!(aborted.ends_with("[1,\r\n"), "{aborted:?}");
+    }
+
+    #[tokio::test]
+    async fn a_dropped_writer_aborts_the_body() {
+        let (source, stream) = stream();
+        drop(source);
+        assert_eq!(reply::attachment("a.zip", stream).into_body().collect().await.err(), Some(Aborted));
     }
 
     #[tokio::test]

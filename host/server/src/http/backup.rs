@@ -49,13 +49,16 @@ async fn backup(call: &Call<'_, Backup>) -> Outcome {
     Ok(reply::json_lines(stream))
 }
 
-fn write(moment: &Moment, files: &Files, source: Source) -> Result<Written, String> {
-    let mut writer = Writer::new(source, moment.head()).map_err(|error| error.to_string())?;
+fn write(moment: &Moment, files: &Files, mut source: Source) -> Result<Written, String> {
+    let mut writer = Writer::new(&mut source, moment.head()).map_err(|error| error.to_string())?;
     let rows = moment.write(&mut writer).map_err(|error| error.to_string());
     let all =
         rows.and_then(|()| files.copy(&mut |piece| writer.file(piece)).map_err(|error| error.to_string()));
     match all {
-        Ok(()) => writer.finish().map_err(|error| error.to_string()),
+        Ok(()) => writer
+            .finish()
+            .and_then(|written| source.finish().map(|()| written))
+            .map_err(|error| error.to_string()),
         Err(why) => {
             // Where nobody reads any more, nobody has to be told.
             let _ = writer.fail(&why);
