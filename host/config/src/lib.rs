@@ -7,6 +7,7 @@
 mod ahead;
 pub mod archive;
 pub mod grpc;
+mod guards;
 pub mod http;
 mod index;
 pub mod listening;

@@ -13,6 +13,7 @@ mod beats;
 mod common;
 mod config;
 mod config_fuzzy;
+mod config_guards;
 mod config_listen;
 mod config_long;
 mod config_transfer;

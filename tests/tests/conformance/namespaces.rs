@@ -107,7 +107,9 @@ fn o013_o015_one_that_is_used_is_listed_counted_and_not_deleted_by_mistake() {
     assert_eq!(counted(&id), 2);
     node().delete(config("b")).is(200, "true");
     assert_eq!(counted(&id), 1);
-    node().delete(format!("{V1}?namespaceId={id}")).is(200, "false");
+    let refused = node().delete(format!("{V1}?namespaceId={id}"));
+    let reason = refused.is(200, "false").header("muster-reason");
+    assert!(reason.is_some_and(|reason| reason.contains("force=true")), "{reason:?}");
     let why = node().delete(format!("{V3}?namespaceId={id}")).failure(400, 23000, "illegal state");
     let why = why.as_str().expect("a text");
     assert!(why.contains("1 configurations") && why.contains("force=true"), "{why}");

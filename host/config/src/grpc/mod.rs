@@ -4,7 +4,8 @@
 mod listen;
 mod watch;
 
-use crate::http::{NoLabels, code_of, gray_labels, kind};
+use crate::guards::{GuardError, Guards};
+use crate::http::{code_of, kind};
 use crate::{Author, Configs, Publication, PublishError, ReadError};
 use arcstr::ArcStr;
 use dashmap::DashMap;
@@ -108,16 +109,54 @@ fn invalid(message: impl Into<String>) -> Failure {
     Failure { result_code: codes::FAIL, error_code: codes::INVALID, message: message.into() }
 }
 
+/// The fields that publish and remove requests share: the configuration, and guards at the top level of the body.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Write {
+    #[serde(flatten)]
+    named: Named,
+    #[serde(deserialize_with = "lenient::text")]
+    cas_md5: String,
+    #[serde(deserialize_with = "lenient::text")]
+    beta_ips: String,
+    #[serde(deserialize_with = "lenient::text")]
+    gray_labels: String,
+    #[serde(deserialize_with = "lenient::text")]
+    gray_name: String,
+    #[serde(deserialize_with = "lenient::text")]
+    beta: String,
+    #[serde(deserialize_with = "lenient::text")]
+    dry_run: String,
+}
+
+/// Collects the guards of a write from its body, from `more`, and from the request headers.
+fn guards<'r>(
+    ask: &'r Ask<'_, Listeners>,
+    write: &'r Write,
+    more: impl IntoIterator<Item = (&'r str, &'r str)>,
+) -> Result<Guards<'r>, GuardError> {
+    let body = [
+        ("tag", write.named.tag.as_str()),
+        ("casMd5", &write.cas_md5),
+        ("betaIps", &write.beta_ips),
+        ("grayLabels", &write.gray_labels),
+        ("grayName", &write.gray_name),
+        ("beta", &write.beta),
+        ("dryRun", &write.dry_run),
+    ];
+    let headers = ask.request.metadata.iter().flat_map(|metadata| &metadata.headers);
+    let headers = headers.map(|(name, value)| (name.as_str(), value.as_str()));
+    Guards::read(body.into_iter().chain(more).chain(headers).map(|(name, value)| (name, value.as_bytes())))
+}
+
 /// `ConfigPublishRequest`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Publish {
     #[serde(flatten)]
-    named: Named,
+    write: Write,
     #[serde(deserialize_with = "lenient::text")]
     content: String,
-    #[serde(deserialize_with = "lenient::text")]
-    cas_md5: String,
     addition_map: Option<BTreeMap<String, Option<String>>>,
 }
 
@@ -198,8 +237,8 @@ async fn query(ask: &Ask<'_, Listeners>, named: Named) -> Outcome {
 
 /// `ConfigPublishRequest`.
 async fn publish(ask: &Ask<'_, Listeners>, request: Publish) -> Outcome {
-    let Publish { named, content, cas_md5, addition_map } = request;
-    let key = named.key(ask)?;
+    let Publish { write, content, addition_map } = request;
+    let key = write.named.key(ask)?;
     let more = addition_map.unwrap_or_default();
     let raw = |name: &str| more.get(name)?.as_deref();
     let said = |name: &str| raw(name).map(str::trim).filter(|text| !text.is_empty());
@@ -213,24 +252,22 @@ async fn publish(ask: &Ask<'_, Listeners>, request: Publish) -> Outcome {
         schema: raw("schema").map(Into::into),
         encrypted_key: raw("encryptedDataKey").unwrap_or_default().into(),
     };
-    let tag = said("tag").map(|tag| GrayRule::Tag(tag.into()));
-    let labels = said("grayLabels").map(gray_labels).transpose()?;
-    let gray = said("betaIps").and_then(GrayRule::beta).or(tag).or(labels);
-    let only_if = Some(cas_md5.trim().to_owned()).filter(|md5| !md5.is_empty());
+    let fields = more.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
+    let (gray, only_if) = guards(ask, &write, fields)?.for_publish()?;
     let by = author(ask, said("src_user"));
     ask.app.configs.publish(Publication { key, text: content, given, gray, only_if }, by).await?;
     Ok(ask.reply(Empty {}))
 }
 
 /// `ConfigRemoveRequest`.
-async fn remove(ask: &Ask<'_, Listeners>, named: Named) -> Outcome {
-    let gray = tag(ask.request, &named).1.map(|tag| GrayRule::Tag(tag.into()).name());
-    ask.app.configs.remove(named.key(ask)?, gray, author(ask, None)).await?;
+async fn remove(ask: &Ask<'_, Listeners>, write: Write) -> Outcome {
+    let (key, gray) = (write.named.key(ask)?, guards(ask, &write, [])?.for_delete()?);
+    ask.app.configs.remove(key, gray, author(ask, None)).await?;
     Ok(ask.reply(Empty {}))
 }
 
-impl From<NoLabels> for Refusal {
-    fn from(error: NoLabels) -> Self {
+impl From<GuardError> for Refusal {
+    fn from(error: GuardError) -> Self {
         Self::Own(invalid(error.to_string()))
     }
 }

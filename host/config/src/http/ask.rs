@@ -1,20 +1,29 @@
 //! What a request asks for, and doing it.
 
 use super::Call;
-use crate::{Author, Found, Publication};
+use crate::guards::{GuardError, Guards};
+use crate::{Author, Found, Publication, version_of};
 use ::http::{HeaderName, HeaderValue};
-use muster_core::config::{ConfigKey, Given, GrayRule, Kind, Reader, canonical_namespace, listed};
+use muster_core::config::{BETA, ConfigKey, Given, GrayRule, Kind, Reader, canonical_namespace, listed};
 use muster_core::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::params::is_true;
+use muster_protocols::http::header_text;
+use muster_protocols::http::params::{Spelling, is_true};
 use muster_protocols::http::reply::Reply;
 use muster_protocols::http::router::{Outcome, Version};
+use std::collections::HashSet;
 
 /// The tag in the header of the request.
 pub(super) fn tag<'c>(call: &'c Call<'_>) -> Option<&'c str> {
-    let tag = call.head.headers.get(super::text::VIPSERVER_TAG).and_then(|value| value.to_str().ok());
-    tag.map(str::trim).filter(|tag| !tag.is_empty())
+    header_text(&call.head.headers, super::text::VIPSERVER_TAG).map(str::trim).filter(|tag| !tag.is_empty())
+}
+
+/// Collects the guards of a write from the query, the form and the headers.
+pub(super) fn guards<'c>(call: &'c Call<'_>) -> Result<Guards<'c>, GuardError> {
+    let params = call.params.pairs().map(|(name, value)| (name, value.as_bytes()));
+    let headers = call.head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+    Guards::read(params.chain(headers))
 }
 
 /// What this generation calls the group.
@@ -67,11 +76,10 @@ pub(super) async fn publish(call: &Call<'_>, mut answer: Reply) -> Outcome {
     }
     let key = key(call)?;
     let text = call.params.raw("content").ok_or_else(|| missing(call, "content"))?;
-    let header = |name: &str| call.head.headers.get(name).and_then(|value| value.to_str().ok());
-    let tag = call.params.get("tag").map(|tag| GrayRule::Tag(tag.into()));
+    let (gray, only_if) = guards(call)?.for_publish()?;
     let boxed = |name: &str| call.params.raw(name).map(Into::into);
     let tags = call.params.raw("config_tags").or_else(|| call.params.raw("configTags"));
-    let given = Given {
+    let mut given = Given {
         kind: kind(call.params.get("type"), &key),
         app: boxed("appName"),
         tags: tags.map(listed),
@@ -81,18 +89,28 @@ pub(super) async fn publish(call: &Call<'_>, mut answer: Reply) -> Outcome {
         schema: boxed("schema"),
         encrypted_key: boxed("encryptedDataKey").unwrap_or_default(),
     };
-    let labels = call.params.get("grayLabels").map(gray_labels).transpose();
-    let labels = labels
-        .map_err(|error| ApiError::refused(codes::CONFIG_GRAY_RULE_FORMAT_INVALID, error.to_string()))?;
-    let gray = header("betaips").and_then(GrayRule::beta).or(tag).or(labels);
-    let only_if = header("casmd5").map(str::trim).filter(|md5| !md5.is_empty()).map(str::to_owned);
+    if call.params.flag("keepNotes", Spelling::Strict)? == Some(true) {
+        let version = gray.as_ref().map(GrayRule::name).unwrap_or_default();
+        let config = call.app.configs.index().get(&key);
+        if let Some(notes) = config.as_deref().and_then(|config| version_of(config, &version)?.notes.clone())
+        {
+            given.description = given.description.or(notes.description);
+            given.usage = given.usage.or(notes.usage);
+            given.effect = given.effect.or(notes.effect);
+            given.schema = given.schema.or(notes.schema);
+        }
+    }
     let publication = Publication { key, text: text.to_owned(), given, gray, only_if };
     if let Some(mistake) = call.app.configs.publish(publication, author(call)).await? {
-        let text: String =
-            mistake.to_string().chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
-        answer.headers_mut().extend(HeaderValue::try_from(text).map(|text| (MISTAKE, text)));
+        answer.headers_mut().extend(ascii_header(&mistake.to_string()).map(|text| (MISTAKE, text)));
     }
     Ok(answer)
+}
+
+/// Converts a message to a header value, replacing everything but visible ASCII with spaces.
+pub(super) fn ascii_header(message: &str) -> Option<HeaderValue> {
+    let text: String = message.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
+    HeaderValue::try_from(text).ok()
 }
 
 /// Says where a text that was published cannot be read.
@@ -106,27 +124,41 @@ pub(crate) fn kind(word: Option<&str>, key: &ConfigKey) -> Option<Kind> {
     }
 }
 
-/// A list of labels that is none.
-#[derive(Debug, thiserror::Error)]
-#[error("grayLabels is a list such as region=eu,zone=a")]
-pub(crate) struct NoLabels;
-
-/// Whom a version for some labels is for.
-pub(crate) fn gray_labels(list: &str) -> Result<GrayRule, NoLabels> {
-    GrayRule::labels(list).ok_or(NoLabels)
-}
-
-/// Removes what is named: a gray version by its name or its tag, or the formal one.
+/// Deletes the gray version that the request selects, or else the formal version.
+///
+/// Deleting a version that does not exist succeeds, unless `mustExist=true`.
 pub(super) async fn remove(call: &Call<'_>) -> Result<(), ApiError> {
-    let of_tag = |tag: &str| GrayRule::Tag(tag.strip_prefix("tag_").unwrap_or(tag).into()).name();
-    let gray = call.params.get("grayName").map(str::to_owned).or_else(|| call.params.get("tag").map(of_tag));
-    Ok(call.app.configs.remove(key(call)?, gray, author(call)).await?)
+    let (key, gray) = (key(call)?, guards(call)?.for_delete()?);
+    let configs = &call.app.configs;
+    if call.params.flag("mustExist", Spelling::Strict)? == Some(true) {
+        configs.fresh().await.map_err(|error| ApiError::unavailable(&error))?;
+        let version = gray.as_deref().unwrap_or_default();
+        if configs.index().get(&key).is_none_or(|config| version_of(&config, version).is_none()) {
+            return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, super::text::MISSING));
+        }
+    }
+    Ok(configs.remove(key, gray, author(call)).await?)
 }
 
-/// Removes those with the ids that are listed; ids that are none are passed over.
+/// Deletes the beta release.
+pub(super) async fn stop_beta(call: &Call<'_>) -> Result<(), ApiError> {
+    let key = key(call)?;
+    if let Some(other) = guards(call)?.for_delete()?.filter(|name| name != BETA) {
+        return Err(ApiError::illegal(format!("this route stops only the beta release, not {other:?}")));
+    }
+    Ok(call.app.configs.remove(key, Some(BETA.into()), author(call)).await?)
+}
+
+/// Parses the `ids` parameter.
+pub(super) fn ids(list: &str) -> Result<HashSet<u64>, ApiError> {
+    let ids: Result<_, _> = listed(list).iter().map(|id| id.parse()).collect();
+    ids.map_err(|_| ApiError::illegal("ids is a list of numbers, separated by commas"))
+}
+
+/// Deletes the configurations with the listed ids. Unknown ids are skipped.
 pub(super) async fn remove_listed(call: &Call<'_>) -> Result<(), ApiError> {
-    let ids = call.params.get("ids").ok_or_else(|| missing(call, "ids"))?;
-    let ids = ids.split(',').filter_map(|id| id.trim().parse().ok()).collect();
+    guards(call)?.refuse_rest("a deletion by ids")?;
+    let ids = ids(call.params.get("ids").ok_or_else(|| missing(call, "ids"))?)?;
     let keys = call.app.configs.index().by_ids(&ids);
     keys.iter().try_for_each(|key| call.allow(key))?;
     for key in keys {

@@ -96,6 +96,7 @@ fn get(call: &Call<'_>) -> Outcome {
 }
 
 async fn set(call: &Call<'_>) -> Outcome {
+    super::ask::guards(call)?.refuse_rest("a change of quota")?;
     let (scope, word, name) = asked(call)?;
     let (before, _) = call.app.configs.index().quota(&scope);
     let given = |name: &str| call.params.number::<u64>(name);

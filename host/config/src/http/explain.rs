@@ -97,13 +97,13 @@ async fn of_config(call: &Call<'_>) -> Outcome {
     let missing =
         || ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("there is no configuration {key}"));
     let config = call.app.configs.index().get(&key).ok_or_else(missing)?;
-    let labels = call.params.get("labels").map(ask::gray_labels).transpose();
+    let labels = call.params.get("labels").map(GrayRule::labels);
     let labels: Option<BTreeMap<ArcStr, ArcStr>> = match labels {
-        Ok(Some(GrayRule::Labels(labels))) => {
+        Some(Some(GrayRule::Labels(labels))) => {
             Some(labels.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
         }
-        Ok(_) => None,
-        Err(_) => return Err(ApiError::illegal("labels is a list such as region=eu,zone=a")),
+        None => None,
+        Some(_) => return Err(ApiError::illegal("labels is a list such as region=eu,zone=a")),
     };
     let ip = call.params.get("ip");
     let reader = Reader {

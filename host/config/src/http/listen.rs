@@ -75,7 +75,7 @@ pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
         call.allow(&first.key)?;
     }
     let (lines, watched): (Vec<_>, Vec<_>) = allowed.into_iter().unzip();
-    let header = |name: &str| call.head.headers.get(name).and_then(|value| value.to_str().ok());
+    let header = |name: &str| call.header(name);
     let asker = Asker { ip: call.client(), tag: ask::tag(call).map(str::to_owned) };
     let index = call.app.configs.index();
     let outdated = index.outdated(&asker, &watched);

@@ -17,9 +17,10 @@ mod v2;
 mod v3;
 mod views;
 
-pub(crate) use ask::{NoLabels, gray_labels, kind};
+pub(crate) use ask::kind;
 pub use listen::all_changed;
 
+use crate::guards::GuardError;
 use crate::{Configs, PublishError, ReadError};
 use ::http::StatusCode;
 use muster_base::status::NodeStatus;
@@ -81,6 +82,15 @@ pub fn routes(table: &mut Table, centre: &Arc<Centre>) {
     namespaces::routes(&mut of_namespaces);
     // Whoever may write configurations is not to say how many he may have.
     capacity::routes(&mut of_namespaces);
+}
+
+impl From<GuardError> for ApiError {
+    fn from(error: GuardError) -> Self {
+        if error == GuardError::Labels {
+            return Self::refused(codes::CONFIG_GRAY_RULE_FORMAT_INVALID, error.to_string());
+        }
+        Self::illegal(error.to_string())
+    }
 }
 
 impl From<PublishError> for ApiError {

@@ -2,8 +2,8 @@
 //! `NamespaceController`, `NamespaceOperationService`.
 
 use super::Call;
-use super::Centre;
-use ::http::StatusCode;
+use super::{Centre, ask};
+use ::http::{HeaderName, StatusCode};
 use muster_core::config::{Namespace, NamespaceAct, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
@@ -117,6 +117,7 @@ fn get(call: &Call<'_>) -> Outcome {
 
 /// What is said of a namespace.
 fn said(call: &Call<'_>) -> Result<Namespace, ApiError> {
+    ask::guards(call)?.refuse_rest("a change of a namespace")?;
     let missing =
         || ApiError::refused(codes::PARAMETER_MISSING, "required parameter 'namespaceName' is missing");
     let name = call.params.get_any(&["namespaceName", "namespaceShowName"]).ok_or_else(missing)?;
@@ -182,6 +183,7 @@ async fn update(call: &Call<'_>) -> Outcome {
 
 /// Only the declaration goes. What is in there would stay behind, listed under a bare id: that has to be meant.
 async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
+    ask::guards(call)?.refuse_rest("the deletion of a namespace")?;
     let id = id(call);
     let configs = call.app.configs.index().counts().get(id).copied().unwrap_or_default();
     let has_services = (call.app.used)().contains(id);
@@ -211,11 +213,18 @@ fn v1_get(call: &Call<'_>) -> Outcome {
     reply::rest(&all(call))
 }
 
-/// v1 says of what may not be only that it was not done; what this node could not do is an error there, too.
+/// The header that explains a v1 answer of `false`.
+const REASON: HeaderName = HeaderName::from_static("muster-reason");
+
+/// v1 answers a refused request with `false`, so the reason goes into a header. A failure of the node remains an error.
 fn v1_done(done: Result<(), ApiError>) -> Outcome {
     match done {
         Ok(()) => reply::json(&true),
-        Err(error) if error.status() == StatusCode::BAD_REQUEST => reply::json(&false),
+        Err(error) if error.status() == StatusCode::BAD_REQUEST => {
+            let mut reply = reply::json(&false)?;
+            reply.headers_mut().extend(ask::ascii_header(&error.text()).map(|reason| (REASON, reason)));
+            Ok(reply)
+        }
         Err(error) => Err(error),
     }
 }

@@ -115,7 +115,7 @@ fn target<'c>(call: &'c Call<'_>) -> Result<Target<'c>, Refusal> {
     }
     let policy = call.params.get("policy").map_or(Ok(Policy::default()), str::parse);
     let policy = policy.map_err(ApiError::illegal)?;
-    Ok(Target { namespace, policy, dry: ask::says(call, "dryRun"), by: ask::author(call) })
+    Ok(Target { namespace, policy, dry: ask::guards(call)?.for_import()?, by: ask::author(call) })
 }
 
 async fn take_in(
@@ -224,8 +224,7 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
 /// Those with the ids that are listed, or all that the other parameters name.
 fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     if let Some(ids) = call.params.get("ids") {
-        let ids: Result<_, _> = ids.split(',').map(|id| id.trim().parse()).collect();
-        let ids = ids.map_err(|_| ApiError::illegal("ids is a list of numbers, separated by commas"))?;
+        let ids = ask::ids(ids)?;
         let mut keys = call.app.configs.index().by_ids(&ids);
         keys.retain(|key| call.sees(key));
         return Ok(keys);

@@ -137,7 +137,7 @@ async fn delete(call: &Call<'_>) -> Outcome {
         if !is_there {
             return reply::json(&json!({"code": 500, "message": "remove beta data error", "data": false}));
         }
-        call.app.configs.remove(key, Some(BETA.into()), ask::author(call)).await?;
+        ask::stop_beta(call).await?;
         return reply::json(&Told { code: 200, message: "stop beta ok", data: true });
     }
     ask::remove(call).await?;

@@ -123,7 +123,7 @@ async fn export(call: &Call<'_>) -> Outcome {
 }
 
 async fn stop_beta(call: &Call<'_>) -> Outcome {
-    call.app.configs.remove(ask::key(call)?, Some(BETA.into()), ask::author(call)).await?;
+    ask::stop_beta(call).await?;
     reply::data(&true)
 }
 

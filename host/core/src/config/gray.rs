@@ -4,6 +4,7 @@ use super::{Config, Version};
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// The name of the version for listed addresses.
 pub const BETA: &str = "beta";
@@ -13,6 +14,8 @@ const TAG: &str = "tag_";
 const LABELS: &str = "labels_";
 /// What SDKs put before the labels that an application gave them. Source: Nacos `ConnLabelsUtils`.
 const OF_APP: &str = "app_";
+/// Separators of a list of addresses or labels: comma and semicolon, and what CJK keyboards type for them.
+const SEPARATORS: [char; 5] = [',', ';', '\u{ff0c}', '\u{ff1b}', '\u{3001}'];
 
 /// Whom a gray version is for. Source: Nacos `BetaGrayRule`, `TagGrayRule`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,10 +30,15 @@ pub enum GrayRule {
 }
 
 impl GrayRule {
-    /// Addresses as clients list them: separated by commas. None when there are none.
+    /// Parses a list of addresses, separated by commas, semicolons (also their CJK forms) or white space.
+    ///
+    /// Returns `None` for an empty list. Addresses are stored in canonical form. Other words are kept as they are, and
+    /// [`check_rule`](super::check_rule) refuses them.
     pub fn beta(list: &str) -> Option<Self> {
+        let is_separator = |c: char| c.is_whitespace() || SEPARATORS.contains(&c);
+        let canonical = |word: &str| parse_ip(word).map_or_else(|| word.into(), |ip| ip.to_string().into());
         let addresses: Vec<Box<str>> =
-            list.split(',').map(str::trim).filter(|address| !address.is_empty()).map(Into::into).collect();
+            list.split(is_separator).filter(|word| !word.is_empty()).map(canonical).collect();
         (!addresses.is_empty()).then_some(Self::Beta(addresses))
     }
 
@@ -41,7 +49,7 @@ impl GrayRule {
             let (name, value) = (name.trim(), value.trim());
             (!name.is_empty() && !value.is_empty()).then(|| (name.into(), value.into()))
         };
-        let labels: BTreeMap<_, _> = list.split(',').map(pair).collect::<Option<_>>()?;
+        let labels: BTreeMap<_, _> = list.split(SEPARATORS).map(pair).collect::<Option<_>>()?;
         (!labels.is_empty()).then_some(Self::Labels(labels))
     }
 
@@ -93,7 +101,15 @@ impl GrayRule {
     /// Whether `reader` is one of them.
     pub fn fits(&self, reader: Reader<'_>) -> bool {
         match self {
-            Self::Beta(addresses) => addresses.iter().any(|address| **address == *reader.ip),
+            Self::Beta(addresses) => {
+                // Stored rules may spell an IPv6 address in any way. An IPv4 address has only one spelling.
+                let ip = parse_ip(reader.ip);
+                let may_differ =
+                    |address: &str| ip.is_some() && (address.contains(':') || reader.ip.contains(':'));
+                addresses.iter().any(|address| {
+                    **address == *reader.ip || (may_differ(address) && parse_ip(address) == ip)
+                })
+            }
             Self::Tag(wanted) => reader.wanted_tag.or(reader.tag) == Some(&**wanted),
             Self::Labels(wanted) => reader.labels.is_some_and(|labels| {
                 let has = |name: &str, value: &str| labels.get(name).is_some_and(|label| **label == *value);
@@ -101,6 +117,12 @@ impl GrayRule {
             }),
         }
     }
+}
+
+/// Parses an IP address, with or without brackets. An IPv4-mapped address equals its IPv4 form.
+pub(super) fn parse_ip(text: &str) -> Option<IpAddr> {
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    bare.parse().ok().map(|ip: IpAddr| ip.to_canonical())
 }
 
 /// A version for some readers.
@@ -238,6 +260,24 @@ pub(super) mod tests {
             assert_eq!(GrayRule::labels(wrong), None, "{wrong}");
         }
         assert_eq!(GrayRule::labels("b=2,a=1").unwrap().name(), "labels_a=1,b=2");
+    }
+
+    #[test]
+    fn lists_accept_the_separators_that_people_type() {
+        for separator in [",", "\u{ff0c}", "\u{3001}", ";", "\u{ff1b}", " ", ",\u{a0}", "\r\n"] {
+            let rule = GrayRule::beta(&format!("127.0.0.7{separator}0:0:0:0:0:0:0:1")).unwrap();
+            assert_eq!(rule.expression(), "127.0.0.7,::1", "{separator:?}");
+        }
+        assert_eq!(GrayRule::labels("a=1\u{ff0c}b=2").unwrap().expression(), "a=1,b=2");
+    }
+
+    #[test]
+    fn stored_beta_rules_load_and_are_compared_as_addresses() {
+        let stored = r#"{"beta":["localhost","0:0:0:0:0:0:0:1","127.0.0.7"]}"#;
+        let rule: GrayRule = serde_json::from_str(stored).unwrap();
+        let fits = |ip| rule.fits(Reader { ip, ..Reader::default() });
+        assert_eq!(["::1", "127.0.0.7", "::ffff:127.0.0.7"].map(fits), [true; 3]);
+        assert_eq!(["::2", "127.0.0.1", ""].map(fits), [false; 3]);
     }
 
     #[test]

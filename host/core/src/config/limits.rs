@@ -1,6 +1,8 @@
 //! What may be published. Source: Nacos `ParamUtils`, whose texts these are.
 
+use super::gray::parse_ip;
 use super::{Given, GrayRule, LONGEST_GRAY_TAG, LONGEST_TAG, LONGEST_TEXT, MOST_TAGS};
+use std::net::Ipv4Addr;
 
 /// Longest list of labels of a gray version, with its commas, UTF-16 units.
 const LONGEST_LABELS: usize = 512;
@@ -19,6 +21,11 @@ pub enum Unfit {
     /// a tag of a gray version has other characters than letters, digits and `_-.:`
     #[error("invalid tag : {0}")]
     Tag(String),
+    /// an entry of a beta list can match no client
+    #[error(
+        "invalid betaIps: {0:?} is not a client's IP address. List single addresses, without ports, ranges or host names"
+    )]
+    Address(String),
     /// more tags than there may be
     #[error("too much config_tags, over {MOST_TAGS}")]
     ManyTags,
@@ -43,17 +50,7 @@ pub fn check(text: &str, given: &Given, gray: Option<&GrayRule>) -> Result<(), U
     if text.len() > LONGEST_TEXT && text.encode_utf16().count() > LONGEST_TEXT {
         return Err(Unfit::Long(LONGEST_TEXT));
     }
-    if let Some(GrayRule::Tag(tag)) = gray {
-        if !tag.chars().all(|character| character.is_alphanumeric() || "_-.:".contains(character)) {
-            return Err(Unfit::Tag(tag.to_string()));
-        }
-        within("tag", LONGEST_GRAY_TAG, Some(tag))?;
-    }
-    match gray {
-        Some(rule @ GrayRule::Labels(_)) => within("labels", LONGEST_LABELS, Some(&rule.expression()))?,
-        Some(rule @ GrayRule::Beta(_)) => within("betaIps", LONGEST_NOTE, Some(&rule.expression()))?,
-        Some(GrayRule::Tag(_)) | None => {}
-    }
+    gray.map_or(Ok(()), check_rule)?;
     let tags = given.tags.as_deref().unwrap_or_default();
     if tags.len() > MOST_TAGS {
         return Err(Unfit::ManyTags);
@@ -65,6 +62,32 @@ pub fn check(text: &str, given: &Given, gray: Option<&GrayRule>) -> Result<(), U
     within("effect", 32, given.effect.as_deref())?;
     within("encryptedDataKey", LONGEST_NOTE, Some(&given.encrypted_key))?;
     within("schema", 32_768, given.schema.as_deref())
+}
+
+/// Validates the rule of a new gray version. Stored rules are never validated.
+///
+/// # Errors
+/// Returns [`Unfit`] if the rule is too long, or has a part that can match no client.
+pub fn check_rule(rule: &GrayRule) -> Result<(), Unfit> {
+    match rule {
+        GrayRule::Tag(tag) => {
+            if !tag.chars().all(|character| character.is_alphanumeric() || "_-.:".contains(character)) {
+                return Err(Unfit::Tag(tag.to_string()));
+            }
+            within("tag", LONGEST_GRAY_TAG, Some(tag))
+        }
+        GrayRule::Labels(_) => within("labels", LONGEST_LABELS, Some(&rule.expression())),
+        GrayRule::Beta(addresses) => {
+            let is_client = |address: &str| {
+                parse_ip(address)
+                    .is_some_and(|ip| !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST)
+            };
+            if let Some(address) = addresses.iter().find(|address| !is_client(address)) {
+                return Err(Unfit::Address(address.chars().take(LONGEST_TAG).collect()));
+            }
+            within("betaIps", LONGEST_NOTE, Some(&rule.expression()))
+        }
+    }
 }
 
 fn within(what: &'static str, most: usize, text: Option<&str>) -> Result<(), Unfit> {
@@ -105,6 +128,17 @@ mod tests {
         assert_eq!(says("x", tags(vec!["t".repeat(65).into()]), None), "too long tag, over 64");
         let described = Given { description: Some("é".repeat(129).into()), ..Given::default() };
         assert_eq!(says("x", described, None), "too long desc, over 128");
+    }
+
+    #[test]
+    fn addresses_that_match_no_client_are_refused() {
+        let check = |list: &str| check_rule(&GrayRule::beta(list).unwrap());
+        for wrong in
+            ["127.0.0.0/24", "127.0.0.*", "127.0.0.7:8080", "localhost", "127.0.0.07", "0.0.0.0", "224.0.0.1"]
+        {
+            assert_eq!(check(&format!("127.0.0.1,{wrong}")), Err(Unfit::Address(wrong.into())));
+        }
+        assert_eq!(check("127.0.0.1, [::1], fd00::5"), Ok(()));
     }
 
     #[test]

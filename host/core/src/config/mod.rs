@@ -17,7 +17,7 @@ pub use act::{Act, Edit, NamespaceAct, Pieces};
 pub use gray::{BETA, Gray, GrayRule, Reader, Visible};
 pub use holding::{Held, Holding};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
-pub use limits::{Unfit, check};
+pub use limits::{Unfit, check, check_rule};
 pub use quota::{Over, Quota, Quotas, Scope};
 pub use record::{
     Appended, Config, Counters, Given, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace,

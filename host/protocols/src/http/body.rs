@@ -1,5 +1,6 @@
 //! Which part of a body are parameters, by its `Content-Type`: the fields of a form, in either of its two encodings.
 
+use super::call::header_text;
 use super::error::ApiError;
 use super::params::{MOST, check_charset};
 use bytes::Bytes;
@@ -22,7 +23,7 @@ pub(crate) struct ContentType<'h> {
 impl<'h> ContentType<'h> {
     /// What the headers say; a value that is no text says nothing.
     pub(crate) fn of(headers: &'h HeaderMap) -> Self {
-        let value = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let value = header_text(headers, CONTENT_TYPE).unwrap_or_default();
         let (kind, parameters) = value.split_once(';').unwrap_or((value, ""));
         Self { kind: kind.trim(), parameters }
     }

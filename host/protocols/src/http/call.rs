@@ -5,7 +5,7 @@ use super::params::{Params, Spelling};
 use super::router::{Router, Version};
 use crate::access::Denied;
 use bytes::Bytes;
-use http::header::{HeaderMap, HeaderName, USER_AGENT};
+use http::header::{AsHeaderName, HeaderMap, HeaderName, USER_AGENT};
 use http::request::Parts;
 use muster_core::access::{Action, Place, Right, Who};
 use muster_core::targets::Targets;
@@ -103,9 +103,9 @@ impl Asked<'_> {
         agent(&self.head.headers)
     }
 
-    /// A header that is text.
+    /// Returns a header whose value is UTF-8.
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.head.headers.get(name).and_then(|value| value.to_str().ok())
+        header_text(&self.head.headers, name)
     }
 
     /// The address of the client: see [`client_address`].
@@ -122,16 +122,21 @@ impl Asked<'_> {
     }
 }
 
+/// Returns a header whose value is UTF-8. `HeaderValue::to_str` accepts only ASCII, which would make other text look absent.
+pub fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    std::str::from_utf8(headers.get(name)?.as_bytes()).ok()
+}
+
 /// See [`Asked::agent`].
 pub fn agent(headers: &HeaderMap) -> &str {
-    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let text = |name: HeaderName| header_text(headers, name);
     text(USER_AGENT).filter(|agent| !agent.is_empty()).or_else(|| text(CLIENT_VERSION)).unwrap_or_default()
 }
 
 /// The address of the client. What a proxy says counts where it is one of `proxies`: whoever else says something of himself is
 /// believed nothing. Source: Nacos `RequestUtil.getRemoteIp`.
 pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &Targets) -> String {
-    let header = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    let header = |name: HeaderName| header_text(headers, name);
     let said = header(FORWARDED_FOR).and_then(|list| list.split(',').next()).or_else(|| header(REAL_IP));
     let said =
         said.map(str::trim).filter(|said| said.parse::<IpAddr>().is_ok() && proxies.judge(peer).is_ok());

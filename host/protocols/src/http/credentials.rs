@@ -1,6 +1,7 @@
 //! What a request says of who sends it, in all the places where clients put that, and whether it comes from this machine.
 //! Source: Nacos `HttpIdentityContextBuilder`.
 
+use super::call::header_text;
 use super::params::Params;
 use crate::access::{Credentials, SIGNED, Signed};
 use base64::Engine;
@@ -25,9 +26,7 @@ pub(super) struct Presented<'a> {
 impl<'a> Presented<'a> {
     /// Other schemes say nothing.
     pub(super) fn of(headers: &'a HeaderMap) -> Self {
-        // `to_str` goes through a long token letter by letter.
-        let value = headers.get(AUTHORIZATION).and_then(|value| std::str::from_utf8(value.as_bytes()).ok());
-        let value = value.unwrap_or_default();
+        let value = header_text(headers, AUTHORIZATION).unwrap_or_default();
         let after = |scheme: &str| value.strip_prefix(scheme).map(str::trim).filter(|rest| !rest.is_empty());
         Self { token: after("Bearer "), signature: after(SIGNED), basic: after("Basic ").and_then(basic) }
     }
@@ -38,10 +37,8 @@ impl<'a> Presented<'a> {
         (head, params, body): (&'a Parts, &'a Params<'_>, &'a [u8]),
         from: impl FnOnce() -> IpAddr,
     ) -> Credentials<'a> {
-        let header = |name: &HeaderName| {
-            let value = head.headers.get(name).and_then(|value| value.to_str().ok());
-            value.filter(|value| !value.trim().is_empty())
-        };
+        let header =
+            |name: &HeaderName| header_text(&head.headers, name).filter(|value| !value.trim().is_empty());
         let given = |name: &HeaderName| params.credential(name.as_str()).or_else(|| header(name));
         let token = self.token.or_else(|| given(&TOKEN).map(str::trim));
         let login = || given(&USERNAME).map(str::trim).zip(given(&PASSWORD));
@@ -122,6 +119,10 @@ mod tests {
         let login = |name: &str, password: &str| (None, Some((name.to_owned(), password.to_owned())));
         assert_eq!(found(&[], "accessToken=&username=u&password=%20p%20"), login("u", " p "));
         assert_eq!(found(&[("username", "u"), ("password", "p")], ""), login("u", "p"));
+        assert_eq!(
+            found(&[("username", "u"), ("password", "\u{5bc6}\u{7801}")], ""),
+            login("u", "\u{5bc6}\u{7801}")
+        );
         assert_eq!(found(&[("authorization", "Basic bmFjb3M6YTpi")], ""), login("nacos", "a:b"));
         for nothing in [&[("authorization", "Digest x")][..], &[("user-agent", "Nacos-Server:v3")]] {
             assert_eq!(found(nothing, "username=u"), (None, None));

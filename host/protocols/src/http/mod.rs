@@ -21,7 +21,7 @@ mod settings;
 pub mod stream;
 
 pub use bodies::Bodies;
-pub use call::{Asked, Call, agent, client_address};
+pub use call::{Asked, Call, agent, client_address, header_text};
 pub use error::{ApiError, Dialect};
 pub use front::{Front, Gate, Otherwise};
 pub use page::{Page, page, required_page};

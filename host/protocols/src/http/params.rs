@@ -228,7 +228,11 @@ pub enum Spelling {
 }
 
 impl Spelling {
-    fn read(self, text: &str) -> Result<bool, ApiError> {
+    /// Parses a truth value.
+    ///
+    /// # Errors
+    /// 400 for a word that this spelling does not know.
+    pub fn read(self, text: &str) -> Result<bool, ApiError> {
         let is = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
         match self {
             Self::Loose => Ok(is(&["true", "t", "yes", "y", "on"])),
