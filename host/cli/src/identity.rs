@@ -5,12 +5,13 @@ use http::{Method, Uri};
 use muster_access::files;
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, variable};
+use muster_base::text::unmarked;
 use muster_protocols::access::Signed;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::{self, BufRead, Write};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
@@ -139,10 +140,35 @@ pub(super) fn password(prompt: &str) -> Result<Secret, String> {
     let read = if io::stdin().is_terminal() {
         rpassword::prompt_password(prompt)
     } else {
-        let mut line = String::new();
-        io::stdin().read_line(&mut line).map(|_| line)
+        first_line(io::stdin().lock())
     };
     let text = read.map_err(|error| format!("no password: {error}"))?;
     let text = text.trim_end_matches(['\r', '\n']);
     if text.is_empty() { Err("no password was given".into()) } else { Ok(Secret::new(text)) }
+}
+
+/// Reads the first line of UTF-8 or UTF-16, without the byte order mark that PowerShell and Notepad put before it.
+fn first_line(mut input: impl BufRead) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    input.read_until(b'\n', &mut bytes)?;
+    if matches!(bytes[..], [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..]) {
+        // In UTF-16 that byte is only half of a character.
+        input.read_to_end(&mut bytes)?;
+    }
+    let text = String::from_utf8(unmarked(&bytes).into_owned()).map_err(io::Error::other)?;
+    Ok(text.lines().next().unwrap_or_default().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_is_not_part_of_a_password() {
+        let text = "\u{feff}pass \u{4e0a}\r\nmore\n";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), &text.as_bytes()[3..], &utf16] {
+            assert_eq!(first_line(bytes).unwrap(), "pass \u{4e0a}");
+        }
+    }
 }

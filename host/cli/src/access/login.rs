@@ -5,6 +5,7 @@ use crate::identity::{self, FILE, password};
 use crate::node_api::Server;
 use crate::{Failure, exit, print_line};
 use http::Method;
+use muster_base::text::unmarked;
 use std::path::{Path, PathBuf};
 
 const LOGIN: &str = "/v3/auth/user/login";
@@ -74,8 +75,9 @@ impl First {
             Some(path) => path,
             None => of_node(&server).await?,
         };
-        let token = std::fs::read_to_string(&path)
+        let token = std::fs::read(&path)
             .map_err(|error| format!("{}: {error}; run this as the user of the node", path.display()))?;
+        let token = String::from_utf8_lossy(&unmarked(&token)).into_owned();
         let secret = password(&format!("a password for {user}: "))?;
         let fields =
             [("username", user.as_str()), ("password", secret.reveal()), ("bootstrapToken", token.trim())];
