@@ -6,6 +6,7 @@
 
 mod ahead;
 pub mod archive;
+pub mod encoding;
 pub mod grpc;
 mod guards;
 pub mod http;
@@ -338,6 +339,9 @@ impl Configs {
         check(&text, &given, gray.as_ref())?;
         self.index.has_room(&key, gray.is_some(), text.len())?;
         let (text, mistake) = self.judged(&key, text, &given).await?;
+        if let Some(mistake) = &mistake {
+            tracing::warn!(%key, %mistake, "publishing content with a syntax error");
+        }
         let (md5, given) = (md5_of(&text), Box::new(given));
         self.append_past().await?;
         let reply = match self.ahead.send(&self.store, &text).await? {
@@ -392,11 +396,7 @@ impl Configs {
         };
         match mistake {
             Some(mistake) if wanted == SyntaxCheck::Refuse => Err(PublishError::Syntax { kind, mistake }),
-            Some(mistake) => {
-                tracing::warn!(%key, kind = kind.word(), %mistake, "a text was published that is not what its type says");
-                Ok((text, Some(mistake)))
-            }
-            None => Ok((text, None)),
+            mistake => Ok((text, mistake)),
         }
     }
 

@@ -1,10 +1,12 @@
 //! Many configurations at once: out into an archive, and in from one or from another namespace.
 
 use crate::archive::{self, Item, Style};
+use crate::syntax::Mistake;
 use crate::{Author, Configs, Publication, PublishError, ReadError};
 use futures_util::future::join_all;
-use muster_core::config::{ConfigKey, Given, Unfit, Version, check};
-use muster_core::validate::{self, ParamProblem};
+use muster_core::config::{ConfigKey, Given, Scope, Version, check};
+use muster_core::validate;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::io::{self, Write};
 use std::str::FromStr;
@@ -12,6 +14,8 @@ use tokio::runtime::Handle;
 
 /// Publications that wait for the store together: it makes them durable in few entries.
 const TOGETHER: usize = 64;
+/// Maximum number of problems that an error message lists.
+const MAX_SHOWN_PROBLEMS: usize = 20;
 
 /// What becomes of a configuration that is there already.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,42 +61,45 @@ pub struct Taken {
     pub skipped: Vec<ConfigKey>,
     /// the one that ended it
     pub failed: Vec<ConfigKey>,
+    /// syntax errors that the settings allow with a warning
+    pub mistakes: Vec<(ConfigKey, Mistake)>,
 }
 
-/// Why nothing, or not all, was taken in.
+/// Why an import failed.
 #[derive(Debug, thiserror::Error)]
 pub enum TakeError {
-    /// a name may not be; nothing was written
-    #[error("{name}: {problem}")]
-    Name {
-        /// group and data id
-        name: String,
-        /// what is wrong
-        problem: ParamProblem,
-    },
-    /// a text may not be; nothing was written
-    #[error("{name}: {unfit}")]
-    Text {
-        /// group and data id
-        name: String,
-        /// what is wrong
-        unfit: Unfit,
-    },
-    /// those before this one were written
-    #[error("{name}: {error}")]
+    /// Validation failed, so nothing was written. Each problem starts with the name of its configuration.
+    #[error("{}. Nothing was imported", summary(.0))]
+    Invalid(Vec<String>),
+    /// A write failed after validation.
+    #[error("the import stopped at {name} after publishing {published} of {total}: {error}")]
     Publish {
-        /// group and data id
+        /// Group and data id of the first configuration that failed.
         name: String,
-        /// why it was not
+        /// Configurations that were published.
+        published: usize,
+        /// Configurations that were to be published.
+        total: usize,
+        /// The cause.
         error: Box<PublishError>,
     },
 }
 
-fn fit(item: &Item) -> Result<(), TakeError> {
-    let name = || format!("{}/{}", item.group, item.data_id);
+fn summary(problems: &[String]) -> String {
+    let (shown, more) = problems.split_at(problems.len().min(MAX_SHOWN_PROBLEMS));
+    let more = if more.is_empty() { String::new() } else { format!("; and {} more", more.len()) };
+    format!("{}{more}", shown.join("; "))
+}
+
+fn name_of(key: &ConfigKey) -> String {
+    format!("{}/{}", key.group(), key.data_id())
+}
+
+/// Validates the name and the limits of an item.
+fn validate_item(item: &Item) -> Result<(), String> {
     let named = validate::group(&item.group).and_then(|()| validate::data_id(&item.data_id));
-    named.map_err(|problem| TakeError::Name { name: name(), problem })?;
-    check(&item.text, &item.given, None).map_err(|unfit| TakeError::Text { name: name(), unfit })
+    named.map_err(|problem| problem.to_string())?;
+    check(&item.text, &item.given, None).map_err(|unfit| unfit.to_string())
 }
 
 /// What is said of a version, to publish another one like it.
@@ -111,7 +118,7 @@ fn given(version: &Version) -> Given {
 }
 
 impl Configs {
-    /// Publishes `items` in `namespace`, in their order; where it is `dry`, only says what would become of them.
+    /// Validates all `items`, then publishes them in `namespace`, in their order. A `dry` run stops after the validation.
     ///
     /// # Errors
     /// [`TakeError`].
@@ -123,19 +130,31 @@ impl Configs {
         dry: bool,
         by: &Author,
     ) -> Result<Taken, TakeError> {
-        items.iter().try_for_each(fit)?;
-        let mut taken = Taken::default();
-        let mut wanted = Vec::new();
-        for item in items {
+        let (mut taken, mut problems) = (Taken::default(), Vec::new());
+        let (mut wanted, mut seen) = (Vec::new(), HashSet::new());
+        for mut item in items {
             let key = ConfigKey::new(namespace, &item.group, &item.data_id);
+            let is_unique = if seen.insert(key.clone()) { Ok(()) } else { Err("it is listed twice".into()) };
+            if let Err(problem) = validate_item(&item).and(is_unique) {
+                problems.push(format!("{}: {problem}", name_of(&key)));
+                continue;
+            }
             let is_there = self.index().get(&key).is_some_and(|config| config.formal.is_some());
             if !taken.failed.is_empty() || (is_there && policy == Policy::Skip) {
                 taken.skipped.push(key);
             } else if is_there && policy == Policy::Abort {
                 taken.failed.push(key);
             } else {
+                match self.validate_content(&key, &mut item).await {
+                    Ok(mistake) => taken.mistakes.extend(mistake.map(|mistake| (key.clone(), mistake))),
+                    Err(error) => problems.push(format!("{}: {error}", name_of(&key))),
+                }
                 wanted.push((key, item));
             }
+        }
+        problems.extend(self.exceeded_quota(wanted.iter().map(|(key, _)| key)));
+        if !problems.is_empty() {
+            return Err(TakeError::Invalid(problems));
         }
         if dry {
             taken.taken = wanted.len();
@@ -143,6 +162,7 @@ impl Configs {
         }
         // No text has this MD5: what appears meanwhile is not replaced.
         let only_new = (policy != Policy::Overwrite).then(|| "0".to_owned());
+        let total = wanted.len();
         let mut wanted = wanted.into_iter().peekable();
         while wanted.peek().is_some() {
             let together = wanted.by_ref().take(TOGETHER).map(|(key, Item { text, given, .. })| {
@@ -150,22 +170,54 @@ impl Configs {
                     Publication { key: key.clone(), text, given, gray: None, only_if: only_new.clone() };
                 async { (key, self.publish(publication, by.clone()).await) }
             });
+            let mut failure = None;
             for (key, published) in join_all(together).await {
                 match published {
                     Ok(_) => taken.taken += 1,
                     Err(PublishError::Conflict) if policy == Policy::Abort => taken.failed.push(key),
                     Err(PublishError::Conflict) => taken.skipped.push(key),
-                    Err(error) => {
-                        let name = format!("{}/{}", key.group(), key.data_id());
-                        return Err(TakeError::Publish { name, error: Box::new(error) });
-                    }
+                    Err(error) => failure = failure.or(Some((name_of(&key), Box::new(error)))),
                 }
+            }
+            if let Some((name, error)) = failure {
+                return Err(TakeError::Publish { name, published: taken.taken, total, error });
             }
             if !taken.failed.is_empty() {
                 taken.skipped.extend(wanted.by_ref().map(|(key, _)| key));
             }
         }
         Ok(taken)
+    }
+
+    /// Runs the size and syntax checks of a publish, without publishing.
+    async fn validate_content(
+        &self,
+        key: &ConfigKey,
+        item: &mut Item,
+    ) -> Result<Option<Mistake>, PublishError> {
+        // Short contents are parsed on this thread, and an archive can have thousands.
+        tokio::task::yield_now().await;
+        self.index().has_room(key, false, item.text.len())?;
+        let (text, mistake) = self.judged(key, std::mem::take(&mut item.text), &item.given).await?;
+        item.text = text;
+        Ok(mistake)
+    }
+
+    /// Describes the first quota that `keys` would exceed together.
+    fn exceeded_quota<'k>(&self, keys: impl Iterator<Item = &'k ConfigKey>) -> Option<String> {
+        let mut added: BTreeMap<Scope, u64> = BTreeMap::new();
+        for key in keys.filter(|key| self.index().get(key).is_none_or(|config| config.formal.is_none())) {
+            for scope in [Scope::Cluster, Scope::of(key)] {
+                *added.entry(scope).or_default() += 1;
+            }
+        }
+        added.into_iter().find_map(|(scope, added)| {
+            let (limits, usage) = self.index().quota(&scope);
+            let most = limits.quota;
+            (most > 0 && usage as u64 + added > most).then(|| {
+                format!("{scope} may have {most} configurations and has {usage}, so {added} more do not fit")
+            })
+        })
     }
 
     /// `key` as an item of an archive; none where it has no formal version.

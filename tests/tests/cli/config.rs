@@ -11,7 +11,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
 
 /// Runs `muster config` with these words: success, and what it wrote.
-fn config(node: &Node, words: &[&str]) -> (bool, String) {
+pub(super) fn config(node: &Node, words: &[&str]) -> (bool, String) {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let mut command = Command::new(binary());
     let mut process = Process::start(command.arg("config").args(words).args(["--server", &server]), None);
@@ -20,7 +20,7 @@ fn config(node: &Node, words: &[&str]) -> (bool, String) {
 }
 
 #[track_caller]
-fn done(node: &Node, words: &[&str]) -> String {
+pub(super) fn done(node: &Node, words: &[&str]) -> String {
     let (good, said) = config(node, words);
     assert!(good, "{words:?}: {said}");
     said
@@ -65,6 +65,45 @@ fn a_change_is_seen_and_taken_back_with_all_that_was_said() {
     assert!(!config(&node, &["get", "app.yaml"]).0);
     done(&node, &["rollback", "app.yaml", &newest(&node)]);
     assert_eq!(detail(&node), before);
+}
+
+#[test]
+fn rollback_of_a_creation_deletes_only_what_has_not_changed_since() {
+    let node = Node::start();
+    let publish = |text: &str| {
+        node.post(format!("/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP&content={text}"))
+            .is(200, "true");
+        newest(&node)
+    };
+    let [first, second, _] = ["one", "two", "three"].map(publish);
+    let (good, said) = config(&node, &["rollback", "app.yaml", &first]);
+    assert!(!good && said.contains(&format!("roll back change {second};")), "{said}");
+    assert_eq!(detail(&node)["content"], "three");
+    assert!(done(&node, &["rollback", "app.yaml", &second]).contains("Restored"));
+    assert_eq!(detail(&node)["content"], "one");
+
+    assert!(done(&node, &["delete", "app.yaml"]).contains("Deleted"));
+    assert!(done(&node, &["rollback", "app.yaml", &publish("new")]).contains("Deleted"));
+    assert!(done(&node, &["delete", "app.yaml"]).contains("Nothing to delete"));
+}
+
+#[test]
+fn set_reads_utf16_keeps_the_description_and_says_whom_it_published_for() {
+    let (node, file) = (Node::start(), tempfile::NamedTempFile::new().expect("a file"));
+    let path = file.path().to_str().expect("a path");
+    let utf16: Vec<u8> = "\u{feff}a: \u{5f20}".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(path, "a: 1").expect("written");
+    done(&node, &["set", "app.yaml", path, "--description", "orders"]);
+    let said = done(&node, &["set", "app.yaml", path, "--for-ips", "127.0.0.7\u{ff0c}127.0.0.8"]);
+    assert!(said.contains("for clients at 127.0.0.7,127.0.0.8."), "{said}");
+    std::fs::write(path, utf16).expect("written");
+    assert!(done(&node, &["set", "app.yaml", path]).contains("for all clients"));
+    let found = detail(&node);
+    assert_eq!([&found["content"], &found["desc"]], ["a: \u{5f20}", "orders"]);
+
+    node.post("/nacos/v1/console/namespaces?customNamespaceId=id-7&namespaceName=test").is(200, "true");
+    let (good, said) = config(&node, &["set", "app.yaml", path, "-n", "test"]);
+    assert!(!good && said.contains("--namespace \"id-7\""), "{said}");
 }
 
 #[test]
@@ -134,7 +173,10 @@ fn a_blank_is_not_everybody_and_an_unknown_type_is_not_text() {
         (["set", "app.yaml", path, "--for-ips=,"].as_slice(), "it is blank"),
         (&["set", "app.yaml", path, "--for-tag="], "it is blank"),
         (&["set", "app.yaml", path, "--for-labels= "], "it is blank"),
+        (&["set", "app.yaml", path, "--cas="], "it is blank"),
+        (&["set", "app.yaml", path, "--for-ips=127.0.0.7:8080"], "not a client's IP address"),
         (&["delete", "app.yaml", "--gray="], "it is blank"),
+        (&["delete", "app.yaml", "--gray=bta"], "has no version bta"),
         (&["set", "app.yaml", path, "--type=ini"], "it is text, properties"),
     ] {
         let (good, said) = config(&node, words);

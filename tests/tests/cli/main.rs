@@ -2,6 +2,7 @@
 //! the shell.
 
 mod config;
+mod config_archives;
 mod ship;
 mod signals;
 mod slips;

@@ -1,10 +1,11 @@
 //! Archives of configurations.
 
-use super::{PATH, Place, encoded, read_bytes};
-use crate::print_line;
+use super::{PATH, Place, encoded, namespace, read_bytes};
+use crate::{eprint_line, print_line};
+use muster_config::archive;
 use muster_config::transfer::Policy;
 use serde_json::Value;
-use std::io::Write;
+use std::io::{BufReader, Write};
 use std::path::{Path, PathBuf};
 
 /// What is exported.
@@ -34,10 +35,10 @@ pub(crate) struct Import {
     /// Only say what would be done
     #[arg(long)]
     dry_run: bool,
+    /// Import even if the namespace does not exist yet
+    #[arg(long)]
+    create_namespace: bool,
 }
-
-/// With what every archive ends that is whole.
-const END: &[u8] = b"PK\x05\x06";
 
 /// The file is there when all is in it.
 pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<(), String> {
@@ -47,27 +48,41 @@ pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<()
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let failed = |error: std::io::Error| format!("{}: {error}", file.display());
     let mut new = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
-    let (mut bytes, mut last) = (0, Vec::new());
-    let mut take = |piece: &[u8]| {
-        bytes += piece.len();
-        last.extend_from_slice(piece);
-        last.drain(..last.len().saturating_sub(64));
-        new.write_all(piece).map_err(|error| error.to_string())
-    };
+    let mut take = |piece: &[u8]| new.write_all(piece).map_err(|error| error.to_string());
     place.server.stream(&path, &mut take).await?;
-    if !last.windows(END.len()).any(|window| window == END) {
-        return Err("the archive ends too early: see the log of the node".into());
+    let count = archive::count(BufReader::new(new.as_file()))
+        .map_err(|error| format!("the archive ends too early ({error}): see the log of the node"))?;
+    if count == 0 {
+        let id = &place.namespace;
+        return Err(match namespace::check(&place).await? {
+            Some(false) => format!("there is no such namespace: {id}. Nothing was exported"),
+            _ => format!("no configuration in namespace {id} matches. Nothing was exported"),
+        });
     }
     new.as_file().sync_all().map_err(failed)?;
+    let bytes = new.as_file().metadata().map_err(failed)?.len();
     new.persist(&file).map_err(|error| failed(error.error))?;
-    print_line(&format!("{}: {bytes} bytes", file.display()));
+    let plural = if count == 1 { "" } else { "s" };
+    print_line(&format!("{}: {count} configuration{plural}, {bytes} bytes", file.display()));
     Ok(())
 }
 
-pub(super) async fn import(Import { place, file, policy, dry_run }: Import) -> Result<(), String> {
+pub(super) async fn import(
+    Import { place, file, policy, dry_run, create_namespace }: Import,
+) -> Result<(), String> {
+    if place.group.is_some() {
+        return Err("import takes the groups from the folders of the archive: leave --group out".into());
+    }
     let archive = read_bytes(Some(&file))?;
+    namespace::check(&place).await?;
+    let create = create_namespace.to_string();
     let (policy, dry) = (policy.to_string(), dry_run.to_string());
-    let fields = [("namespaceId", place.namespace.as_str()), ("policy", &policy), ("dryRun", &dry)];
+    let fields = [
+        ("namespaceId", place.namespace.as_str()),
+        ("policy", &policy),
+        ("dryRun", &dry),
+        ("createNamespace", &create),
+    ];
     let boundary = format!("muster-{:032x}", rand::random::<u128>());
     let mut body = format!(
         "--{boundary}\r\nContent-Disposition: form-data; name=\"file\"; filename=\"configs.zip\"\r\n\
@@ -80,29 +95,53 @@ pub(super) async fn import(Import { place, file, policy, dry_run }: Import) -> R
         format!("{PATH}/config/import?{}", encoded(fields)),
         format!("multipart/form-data; boundary={boundary}"),
     );
-    let report = place.server.post_file(&path, &kind, body.into()).await?;
-    let done = if dry_run { "to publish" } else { "published" };
-    print_line(&format!("{done}: {}", report["succCount"]));
-    let name = |one: &Value| {
-        let text = |key: &str| one[key].as_str().unwrap_or_default();
-        if text("itemName").is_empty() {
-            format!("{}/{}", text("group"), text("dataId"))
+    let report = place.server.post_file(&path, &kind, body.into()).await.map_err(|why| printable(&why))?;
+    print_report(&report, dry_run)
+}
+
+/// Prints the result of an import, and fails if it left out anything that the user did not ask to skip.
+fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
+    let list = |key: &str| report[key].as_array().map_or(&[][..], Vec::as_slice);
+    let name = |item: &Value| {
+        let text = |key: &str| printable(item[key].as_str().unwrap_or_default());
+        if item["itemName"].is_string() {
+            text("itemName")
         } else {
-            text("itemName").into()
+            format!("{}/{}", text("group"), text("dataId"))
         }
     };
-    for (list, what) in [
-        ("skipData", "left as they are"),
-        ("unrecognizedData", "not understood"),
+    let is_aborted = !list("failData").is_empty();
+    let done = if dry_run { "to publish" } else { "published" };
+    print_line(&format!("{done}: {}", report["succCount"]));
+    for (key, label) in [
         ("failData", "there already"),
+        ("skipData", if is_aborted { "not reached" } else { "left as they are" }),
+        ("ignoredData", "ignored, as they are in no group"),
     ] {
-        let names: Vec<String> = report[list].as_array().into_iter().flatten().map(name).collect();
+        let names: Vec<String> = list(key).iter().map(name).collect();
         if !names.is_empty() {
-            print_line(&format!("{what}: {}", names.join(", ")));
+            print_line(&format!("{label}: {}", names.join(", ")));
         }
     }
-    if report["failData"].is_array() {
+    for item in list("unrecognizedData") {
+        print_line(&format!("left out: {}", name(item)));
+    }
+    for item in list("syntaxData") {
+        let message = printable(item["message"].as_str().unwrap_or_default());
+        eprint_line(&format!("muster: warning: {} has a syntax error: {message}", name(item)));
+    }
+    if is_aborted {
         return Err("it ended at one that is there already: choose --policy skip or overwrite".into());
     }
-    Ok(())
+    match list("unrecognizedData").len() {
+        0 => Ok(()),
+        count => Err(format!(
+            "{count} of the archive's entries cannot be imported: fix or remove those named above"
+        )),
+    }
+}
+
+/// Replaces control characters: entry names come from whoever made the archive, and must not drive the terminal.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
 }

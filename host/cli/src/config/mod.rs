@@ -4,6 +4,7 @@ mod archive;
 mod diff;
 mod list;
 mod listen;
+mod namespace;
 pub(super) mod output;
 mod quota;
 mod text;
@@ -13,6 +14,7 @@ use super::{Failure, exit, runtime};
 use form_urlencoded::Serializer;
 use http::Method;
 use hyper::body::Bytes;
+use muster_core::config::canonical_namespace;
 use output::Output;
 use serde_json::Value;
 use std::path::PathBuf;
@@ -79,6 +81,9 @@ pub(super) enum Command {
     /// between two records, and `diff NAME --file app.yaml` what publishing the file would change.
     Diff(diff::Diff),
     /// Take a change back: an update, a creation or a deletion
+    ///
+    /// Restores the content from before that change. Taking a creation back deletes the configuration, so it is refused if the
+    /// configuration has changed since.
     Rollback {
         #[command(flatten)]
         of: Of,
@@ -149,6 +154,18 @@ impl Of {
     }
 }
 
+impl std::fmt::Display for Of {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{}/{} in namespace {}",
+            self.group(),
+            self.name,
+            canonical_namespace(&self.place.namespace)
+        )
+    }
+}
+
 fn encoded<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     Serializer::new(String::new()).extend_pairs(fields).finish()
 }
@@ -179,9 +196,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
 
 /// A text that was written in a file of the user's, or on standard input.
 fn read(path: Option<&PathBuf>) -> Result<String, String> {
-    let bytes = read_bytes(path)?;
-    let wrong = "the text is not UTF-8, and clients read nothing else: convert it first, such as with iconv";
-    String::from_utf8(bytes).map_err(|_| wrong.to_owned())
+    muster_config::encoding::decode(read_bytes(path)?).map_err(|error| error.to_string())
 }
 
 fn read_bytes(path: Option<&PathBuf>) -> Result<Vec<u8>, String> {

@@ -2,7 +2,7 @@
 
 use super::Item;
 use muster_core::config::{Given, Kind, listed};
-use saphyr_parser::{Event, Parser};
+use saphyr_parser::{Event, Parser, ScalarStyle};
 use std::collections::BTreeMap;
 
 /// What is said of each text, by group and data id.
@@ -31,14 +31,21 @@ pub(super) fn read(text: &str) -> Option<Metadata> {
                 depth = depth.checked_sub(1)?;
                 key = None;
             }
-            Event::Scalar(text, ..) => match (depth, key.take()) {
+            Event::Scalar(text, style, ..) => match (depth, key.take()) {
                 (1, None) if is_map => root_keys += 1,
                 (3, None) => key = Some(text.into_owned()),
                 (3, Some(name)) if root_keys == 1 => {
-                    items.last_mut()?.insert(name, text.into_owned());
+                    let is_null =
+                        style == ScalarStyle::Plain && ["~", "null", "Null", "NULL"].contains(&&*text);
+                    // A group or data id is never absent, so there the word is a name.
+                    if !is_null || name == "group" || name == "dataId" {
+                        items.last_mut()?.insert(name, text.into_owned());
+                    }
                 }
                 _ => {}
             },
+            // Aliases are not expanded, and skipping one would pair the following keys with the wrong values.
+            Event::Alias(_) if root_keys == 1 => return None,
             _ => {}
         }
     }
@@ -76,7 +83,7 @@ pub(super) fn old_name(group: &str, data_id: &str) -> String {
     format!("{group}.{data_id}.app")
 }
 
-/// As [`read`] reads it, and a Nacos as well: texts of JSON are texts of YAML.
+/// As [`read`] reads it, and a Nacos as well.
 pub(super) fn written(items: &[Item]) -> String {
     let mut text = String::from("metadata:\n");
     if items.is_empty() {
@@ -100,10 +107,24 @@ pub(super) fn written(items: &[Item]) -> String {
             fields.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
         for (at, (name, value)) in fields.enumerate() {
             let start = if at == 0 { "- " } else { "  " };
-            text.push_str(&format!("{start}{name}: {}\n", serde_json::Value::from(value)));
+            text.push_str(&format!("{start}{name}: {}\n", quoted(value)));
         }
     }
     text
+}
+
+/// Quotes a YAML scalar: a JSON string, in which the characters that YAML forbids or treats as line breaks are escaped too.
+fn quoted(value: &str) -> String {
+    let mut quoted = String::new();
+    for character in serde_json::Value::from(value).to_string().chars() {
+        match character {
+            '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
+                quoted.push_str(&format!("\\u{:04x}", u32::from(character)));
+            }
+            _ => quoted.push(character),
+        }
+    }
+    quoted
 }
 
 /// The same as 1.x wrote it; blank where no application is known.

@@ -3,11 +3,12 @@
 //! An entry `<group>/<dataId>` is a text. What else is known of it stands in one more entry: `.metadata.yml`, or `.meta.yml` in old
 //! ones, or nowhere.
 
+mod entries;
 mod metadata;
 mod read;
 mod write;
 
-pub use read::{ArchiveError, Contents, MOST, read};
+pub use read::{Contents, count, read};
 pub use write::{Style, write};
 
 use muster_core::config::Given;
@@ -16,6 +17,36 @@ use muster_core::config::Given;
 const METADATA: &str = ".metadata.yml";
 /// The same in archives of 1.x.
 const OLD_METADATA: &str = ".meta.yml";
+
+/// Maximum bytes of all unpacked contents together: an archive can hold a thousand times its own size.
+pub const MOST: u64 = 256 << 20;
+
+/// Why nothing of an archive can be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ArchiveError {
+    /// It is not an archive, or has no usable entry.
+    #[error("no configuration was found: {0}")]
+    Empty(String),
+    /// The named metadata entry cannot be read, for the given reason.
+    #[error("the entry {0} cannot be read: {1}")]
+    Metadata(&'static str, String),
+    /// It unpacks to more than [`MOST`] bytes.
+    #[error("its texts have more than {} MiB together: import it in parts", MOST >> 20)]
+    TooLarge,
+    /// Two entries have this name.
+    #[error("the archive has two entries named {0:?}: remove one of them")]
+    Duplicate(String),
+    /// Its only top-level folder holds both files and folders.
+    #[error(
+        "{folder:?} holds both folders and the file {file:?}, so it could be a group or enclose the groups: pack only GROUP/NAME entries"
+    )]
+    Ambiguous {
+        /// The top-level folder.
+        folder: String,
+        /// A file directly in it.
+        file: String,
+    },
+}
 
 /// A configuration in an archive.
 #[derive(Clone, Debug, Default)]

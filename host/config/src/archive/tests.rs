@@ -25,10 +25,14 @@ fn bytes(text: &str) -> Bytes {
 }
 
 fn packed(entries: &[(&str, &str)]) -> Bytes {
+    packed_bytes(&entries.iter().map(|(name, text)| (*name, text.as_bytes())).collect::<Vec<_>>())
+}
+
+fn packed_bytes(entries: &[(&str, &[u8])]) -> Bytes {
     let mut archive = ZipWriter::new(std::io::Cursor::new(Vec::new()));
     for (name, text) in entries {
         archive.start_file(*name, SimpleFileOptions::default()).unwrap();
-        archive.write_all(text.as_bytes()).unwrap();
+        archive.write_all(text).unwrap();
     }
     archive.finish().unwrap().into_inner().into()
 }
@@ -65,7 +69,7 @@ fn e002_e003_old_metadata_name_applications() {
     assert_eq!(found.items[1].given.kind, Some(Kind::Text));
     for broken in ["G.a.app", "G.a.app=b=c"] {
         let refused = read(packed(&[("G/a", "x"), (".meta.yml", broken)]));
-        assert!(matches!(refused, Err(ArchiveError::Metadata(".meta.yml"))), "{refused:?}");
+        assert!(matches!(refused, Err(ArchiveError::Metadata(".meta.yml", _))), "{refused:?}");
     }
 }
 
@@ -83,24 +87,30 @@ fn e012_e013_what_has_no_type_gets_one_and_what_has_no_partner_is_named() {
     let found = read(packed(&[(".metadata.yml", said), ("G/a.json", "{}"), ("G/unsaid", "x")])).unwrap();
     assert_eq!(found.items.len(), 1);
     assert_eq!(found.items[0].given.kind, Some(Kind::Json));
-    assert_eq!(found.unrecognised, ["G/unsaid", "G/gone"]);
+    assert_eq!(
+        found.unrecognised,
+        [
+            "G/unsaid (.metadata.yml does not list it: add it there, or remove .metadata.yml)",
+            "G/gone (.metadata.yml lists it, but the file is missing)"
+        ]
+    );
     let refused = read(packed(&[(".metadata.yml", "- a\n-"), ("G/a", "x")]));
-    assert!(matches!(refused, Err(ArchiveError::Metadata(_))), "{refused:?}");
+    assert!(matches!(refused, Err(ArchiveError::Metadata(..))), "{refused:?}");
 }
 
 #[test]
 fn e014_archives_that_were_packed_again_are_read() {
     let found = read(packed(&[
         ("export/.metadata.yml", "metadata:\n- {dataId: a, group: G, type: text}\n"),
-        ("export/G/a", "\u{feff}x"),
+        ("export/G/a", "x"),
         ("__MACOSX/G/._a", "?"),
         ("export/.DS_Store", "?"),
     ]));
     let found = found.unwrap();
     assert_eq!((&*found.items[0].text, found.items.len(), found.unrecognised.len()), ("x", 1, 0));
-    let found = read(packed(&[("G\\a.toml", "x = 1"), ("G/b/c", "x")])).unwrap();
+    let found = read(packed(&[("G\\a.toml", "x = 1"), ("H/b/c", "x")])).unwrap();
     assert_eq!(found.items[0].given.kind, Some(Kind::Toml));
-    assert_eq!(found.unrecognised, ["G/b/c"]);
+    assert_eq!(found.unrecognised, ["H/b/c (entries must be named GROUP/NAME)"]);
 }
 
 #[test]
@@ -109,6 +119,91 @@ fn what_is_no_archive_is_refused_with_the_reason() {
     assert!(why(Bytes::from_static(b"not a zip")).contains("no zip archive"));
     assert!(why(packed(&[])).contains("empty"));
     assert!(why(packed(&[("a.yaml", "x")])).contains("GROUP/NAME"));
+}
+
+fn names(found: &Contents) -> Vec<String> {
+    found.items.iter().map(|item| format!("{}/{}", item.group, item.data_id)).collect()
+}
+
+#[test]
+fn documents_and_clutter_are_never_published() {
+    let found = read(packed(&[
+        ("shop/README.md", "# Shop"),
+        ("shop/G/a.yml", "a: 1"),
+        ("shop/G/.gitkeep", ""),
+        ("shop/G/._a.yml", "\0\u{5}\u{16}\u{7}"),
+        ("shop/.git/HEAD", "ref"),
+    ]))
+    .unwrap();
+    assert_eq!(names(&found), ["G/a.yml"]);
+    assert_eq!((found.ignored, found.unrecognised.len()), (vec!["README.md".to_owned()], 0));
+    assert_eq!(names(&read(packed(&[("backup/shop/G/a", "x")])).unwrap()), ["G/a"]);
+    assert_eq!(names(&read(packed(&[("G/README.md", "x")])).unwrap()), ["G/README.md"]);
+    let unclear = read(packed(&[("shop/run.sh", "x"), ("shop/G/a", "x")]));
+    assert!(matches!(unclear, Err(ArchiveError::Ambiguous { .. })), "{unclear:?}");
+}
+
+#[test]
+fn an_unreadable_entry_is_named_once_with_its_cause() {
+    let listed = b"metadata:\n- {dataId: a, group: G}\n- {dataId: b, group: G}\n";
+    let found =
+        read(packed_bytes(&[(METADATA, listed), ("G/a", b"\xFF\xFEx\0"), ("G/b", b"\xD5\xC5")])).unwrap();
+    assert_eq!(found.items[0].text, "x");
+    let [gbk] = &found.unrecognised[..] else { panic!("{found:?}") };
+    assert!(gbk.starts_with("G/b (the text is not UTF-8"), "{gbk}");
+
+    let why = |archive: Bytes| read(archive).unwrap_err().to_string();
+    assert!(why(packed_bytes(&[(METADATA, b"\xD5\xC5"), ("G/a", b"x")])).contains("not UTF-8"));
+    let plain = packed(&[("G/a", "x")]);
+    assert!(why(packed_bytes(&[("x.zip", &plain)])).contains("x.zip (it is an archive itself"));
+    // The flags are at offset 8 of a central directory header, and the method at offset 10.
+    let header = plain.windows(4).position(|bytes| bytes == b"PK\x01\x02").unwrap();
+    for (offset, value, cause) in [(8, 1, "password"), (10, 12, "Deflate")] {
+        let mut edited = plain.to_vec();
+        edited[header + offset] = value;
+        let why = why(edited.into());
+        assert!(why.contains("G/a (") && why.contains(cause), "{why}");
+    }
+}
+
+#[test]
+fn two_entries_with_one_name_are_refused() {
+    // The writer refuses duplicates, so the second entry is renamed afterwards.
+    let mut same = packed(&[("G/one", "1"), ("G/two", "2")]).to_vec();
+    while let Some(at) = same.windows(5).position(|bytes| bytes == b"G/two") {
+        same[at..at + 5].copy_from_slice(b"G/one");
+    }
+    for archive in [same.into(), packed(&[("G/one", "1"), ("G\\one", "2")])] {
+        let refused = read(archive);
+        assert!(matches!(&refused, Err(ArchiveError::Duplicate(name)) if name == "G/one"), "{refused:?}");
+    }
+}
+
+#[test]
+fn an_export_keeps_byte_order_marks() {
+    let items = [item("G", "a.yaml", "\u{feff}a: 1"), item("G", "b.properties", "\u{feff}b=1")];
+    let texts = |archive| read(archive).unwrap().items.into_iter().map(|item| item.text).collect::<Vec<_>>();
+    assert_eq!(texts(written(Style::New, &items)), ["\u{feff}a: 1", "\u{feff}b=1"]);
+    let hand_made = packed(&[("G/a.yaml", "\u{feff}a: 1"), ("G/b.properties", "\u{feff}b=1")]);
+    assert_eq!(texts(hand_made), ["\u{feff}a: 1", "b=1"]);
+}
+
+#[test]
+fn metadata_follow_yaml_for_nulls_and_control_characters() {
+    let description = |value: &str| {
+        let listed = format!("\u{feff}metadata:\n- dataId: a\n  desc: {value}\n  group: G\n");
+        read(packed(&[(METADATA, &listed), ("G/a", "x")])).unwrap().items.remove(0).given.description
+    };
+    assert_eq!(["null", "~", "", "'null'"].map(description), [None, None, None, Some("null".into())]);
+
+    let mut one = item("G", "a", "x");
+    one.given.description = Some("a\u{96}\u{7f}\u{85}\u{2028}b".into());
+    let items = [one];
+    assert!(metadata::written(&items).contains(r#"desc: "a\u0096\u007f\u0085\u2028b""#));
+    assert_eq!(
+        read(written(Style::New, &items)).unwrap().items[0].given.description,
+        items[0].given.description
+    );
 }
 
 #[test]
@@ -134,7 +229,7 @@ fn e002_old_metadata_are_only_written_with_applications() {
 proptest! {
     #[test]
     fn c050_what_is_written_is_read_back(
-        texts in prop::collection::btree_map("[A-Za-z0-9_.:-]{1,9}", "[^\u{feff}]\\PC{0,40}", 1..5),
+        texts in prop::collection::btree_map("[A-Za-z0-9_.:-]{1,9}", "\u{feff}?\\PC{1,40}", 1..5),
         app in "\\PC{0,9}",
         tags in prop::collection::vec("[a-z\u{5f20}]{1,4}", 0..3),
         description in prop::option::of("\\PC{1,20}"),

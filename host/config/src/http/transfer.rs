@@ -2,15 +2,16 @@
 
 use super::namespaces::is_used;
 use super::{Call, ask, search};
-use crate::archive::{self, ArchiveError, Item, Style};
+use crate::Author;
+use crate::archive::{self, ArchiveError, Contents, Style};
 use crate::transfer::{Policy, TakeError, Taken};
-use crate::{Author, PublishError};
 use ::http::StatusCode;
 use muster_core::config::{ConfigKey, Pattern, Search, canonical_namespace};
 use muster_core::validate;
 use muster_protocols::grpc::lenient;
 use muster_protocols::http::codes::{self, Code};
 use muster_protocols::http::error::ApiError;
+use muster_protocols::http::params::Spelling;
 use muster_protocols::http::reply::{self, Reply};
 use muster_protocols::http::router::{Outcome, Version};
 use muster_protocols::http::stream::stream;
@@ -36,6 +37,19 @@ struct Report<'a> {
     unrecognized_count: Option<usize>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unrecognized_data: Vec<Unrecognised<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ignored_data: Vec<Unrecognised<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    syntax_data: Vec<SyntaxWarning<'a>>,
+}
+
+/// A syntax error in a configuration that is published nevertheless.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SyntaxWarning<'a> {
+    data_id: &'a str,
+    group: &'a str,
+    message: String,
 }
 
 #[derive(Serialize)]
@@ -55,7 +69,13 @@ fn named(keys: &[ConfigKey]) -> Vec<Named<'_>> {
     keys.iter().map(|key| Named { data_id: key.data_id(), group: key.group() }).collect()
 }
 
-fn told(call: &Call<'_>, message: &str, taken: &Taken, unrecognised: &[String]) -> Outcome {
+fn told(call: &Call<'_>, message: &str, taken: &Taken, contents: &Contents) -> Outcome {
+    let Contents { unrecognised, ignored, .. } = contents;
+    let warnings = taken.mistakes.iter().map(|(key, mistake)| SyntaxWarning {
+        data_id: key.data_id(),
+        group: key.group(),
+        message: mistake.to_string(),
+    });
     let report = Report {
         succ_count: taken.taken,
         skip_count: taken.skipped.len(),
@@ -63,6 +83,8 @@ fn told(call: &Call<'_>, message: &str, taken: &Taken, unrecognised: &[String]) 
         skip_data: named(&taken.skipped),
         unrecognized_count: Some(unrecognised.len()).filter(|count| *count > 0),
         unrecognized_data: unrecognised.iter().map(|name| Unrecognised { item_name: name }).collect(),
+        ignored_data: ignored.iter().map(|name| Unrecognised { item_name: name }).collect(),
+        syntax_data: warnings.collect(),
     };
     match call.version {
         Version::V1 => reply::json(&json!({"code": 200, "message": message, "data": report})),
@@ -106,12 +128,15 @@ fn target<'c>(call: &'c Call<'_>) -> Result<Target<'c>, Refusal> {
     let namespace = call.params.get_any(&names).unwrap_or_default();
     validate::namespace(namespace)?;
     let namespace = canonical_namespace(namespace);
-    if !is_used(call, namespace) {
+    if call.params.flag("createNamespace", Spelling::Strict)? != Some(true) && !is_used(call, namespace) {
         let code = match call.version {
             Version::V1 => codes::NAMESPACE_MISSING,
             Version::V2 | Version::V3 => codes::NAMESPACE_NOT_EXIST,
         };
-        return Err(Refusal::Told(code, format!("'{namespace}': create it first")));
+        return Err(Refusal::Told(
+            code,
+            format!("'{namespace}': check the id, or send createNamespace=true (--create-namespace)"),
+        ));
     }
     let policy = call.params.get("policy").map_or(Ok(Policy::default()), str::parse);
     let policy = policy.map_err(ApiError::illegal)?;
@@ -121,22 +146,26 @@ fn target<'c>(call: &'c Call<'_>) -> Result<Target<'c>, Refusal> {
 async fn take_in(
     call: &Call<'_>,
     to: &Target<'_>,
-    items: Vec<Item>,
-    (message, unrecognised): (&str, &[String]),
+    mut contents: Contents,
+    message: &str,
 ) -> Result<Reply, Refusal> {
+    let items = std::mem::take(&mut contents.items);
     for item in &items {
         call.allow(&ConfigKey::new(to.namespace, &item.group, &item.data_id))?;
     }
     match call.app.configs.take_in(to.namespace, items, to.policy, to.dry, &to.by).await {
-        Ok(taken) => Ok(told(call, message, &taken, unrecognised)?),
-        Err(error @ (TakeError::Name { .. } | TakeError::Text { .. })) => {
+        Ok(taken) => Ok(told(call, message, &taken, &contents)?),
+        Err(error @ TakeError::Invalid(_)) => {
             Err(Refusal::Told(codes::DATA_VALIDATION_FAILED, error.to_string()))
         }
-        Err(TakeError::Publish { name, error }) => {
-            if let PublishError::Propose(error) = &*error {
-                tracing::warn!(%error, name, "configurations were taken in as far as this one");
-            }
-            Err((*error).into())
+        Err(TakeError::Publish { name, published, total, error }) => {
+            tracing::warn!(%error, name, published, total, "import stopped before its end");
+            let cause = ApiError::from(*error);
+            let text = format!(
+                "the import stopped at {name} after publishing {published} of {total}: {}",
+                cause.text()
+            );
+            Err(ApiError::coded(cause.status(), codes::SERVER_ERROR, text).into())
         }
     }
 }
@@ -155,12 +184,14 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
     let found = read.map_err(|error| ApiError::fault(&error))?.map_err(|error| {
         let code = match error {
             ArchiveError::Empty(_) => codes::DATA_EMPTY,
-            ArchiveError::Metadata(_) => codes::METADATA_ILLEGAL,
-            ArchiveError::TooLarge => codes::PARSING_DATA_FAILED,
+            ArchiveError::Metadata(..) => codes::METADATA_ILLEGAL,
+            ArchiveError::TooLarge | ArchiveError::Duplicate(_) | ArchiveError::Ambiguous { .. } => {
+                codes::PARSING_DATA_FAILED
+            }
         };
         Refusal::Told(code, error.to_string())
     })?;
-    take_in(call, &to, found.items, (IMPORTED, &found.unrecognised)).await
+    take_in(call, &to, found, IMPORTED).await
 }
 
 /// A configuration to clone, and its new name where it gets one.
@@ -218,7 +249,7 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         }
         items.push(item);
     }
-    take_in(call, &to, items, (CLONED, &unrecognised)).await
+    take_in(call, &to, Contents { items, unrecognised, ignored: Vec::new() }, CLONED).await
 }
 
 /// Those with the ids that are listed, or all that the other parameters name.
@@ -233,7 +264,7 @@ fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     let search = Search {
         namespace: ask::namespace(call)?.to_owned(),
         data_id: Pattern::wild(text(&["dataId"])),
-        group: Pattern::exact(text(&["groupName", "group"])),
+        group: Pattern::wild(text(&["groupName", "group"])),
         app: text(&["appName"]).to_owned(),
         ..Search::default()
     };

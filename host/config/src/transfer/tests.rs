@@ -1,6 +1,6 @@
 use super::*;
 use crate::tests::centre;
-use muster_core::config::Kind;
+use muster_core::config::{Kind, Quota, SyntaxCheck};
 
 fn item(data_id: &str, text: &str) -> Item {
     let given = Given { kind: Some(Kind::Text), ..Given::default() };
@@ -46,6 +46,49 @@ async fn one_that_may_not_be_is_named_and_nothing_is_written() {
         let error = configs.take_in("", items, Policy::Skip, false, &Author::default()).await.unwrap_err();
         assert!(error.to_string().starts_with(&format!("G/{}: ", wrong.data_id)), "{error}");
         assert!(configs.index().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn syntax_is_checked_before_anything_is_written_and_in_a_dry_run() {
+    let (_folder, mut configs) = centre().await;
+    let by = Author::default();
+    let json =
+        |name, text| Item { given: Given { kind: Some(Kind::Json), ..Given::default() }, ..item(name, text) };
+    let items = || vec![json("a", "{}"), json("b", "{"), json("c", "{}"), json("d", "[")];
+    configs.options.syntax.otherwise = SyntaxCheck::Refuse;
+    for dry in [true, false] {
+        let error = configs.take_in("", items(), Policy::Abort, dry, &by).await.unwrap_err().to_string();
+        assert!(error.starts_with("G/b: ") && error.contains("; G/d: "), "{error}");
+        assert!(configs.index().is_empty());
+    }
+    configs.options.syntax.otherwise = SyntaxCheck::Warn;
+    let dry = configs.take_in("", items(), Policy::Abort, true, &by).await.unwrap();
+    let warned: Vec<_> = dry.mistakes.iter().map(|(key, _)| key.data_id()).collect();
+    assert_eq!((dry.taken, warned), (4, vec!["b", "d"]));
+    assert_eq!(configs.take_in("", items(), Policy::Abort, false, &by).await.unwrap(), dry);
+}
+
+#[tokio::test]
+async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
+    let (_folder, configs) = centre().await;
+    let quota = Quota { quota: 2, max_size: 3, ..Quota::default() };
+    configs.set_quota(Scope::Namespace("dev".into()), Some(quota)).await.unwrap();
+    let by = Author::default();
+    for (items, problem) in [
+        (vec![item("a", "x"), item("b", "x"), item("c", "x")], "3 more do not fit"),
+        (vec![item("a", "x"), item("b", "long")], "may have 3 bytes"),
+        (vec![item("a", "x"), item("a", "y")], "G/a: it is listed twice"),
+    ] {
+        for dry in [true, false] {
+            let error = configs.take_in("dev", items.clone(), Policy::Overwrite, dry, &by).await.unwrap_err();
+            assert!(error.to_string().contains(problem), "{error}");
+            assert!(configs.index().is_empty());
+        }
+    }
+    for _ in 0..2 {
+        let fitting = vec![item("a", "x"), item("b", "x")];
+        assert_eq!(configs.take_in("dev", fitting, Policy::Overwrite, false, &by).await.unwrap().taken, 2);
     }
 }
 

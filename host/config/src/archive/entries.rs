@@ -1,0 +1,129 @@
+//! Unpacks the files of a zip archive and finds the folder that holds the groups.
+
+use super::{ArchiveError, METADATA, MOST, OLD_METADATA};
+use crate::encoding::decode;
+use std::collections::HashSet;
+use std::io::{Cursor, Read};
+use zip::ZipArchive;
+use zip::result::ZipError;
+use zip::unstable::read::ZipIterable;
+
+/// Files and folders that operating systems and tools leave beside configurations.
+const CLUTTER: [&str; 8] =
+    ["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".ignore", ".git", ".gitkeep", ".keep"];
+/// The first bytes of the `._NAME` files in which macOS stores attributes.
+const APPLE_DOUBLE: &[u8] = b"\x00\x05\x16\x07";
+/// The first bytes of a zip archive.
+const ZIP: &[u8] = b"PK\x03\x04";
+/// Maximum number of enclosing folders that are removed.
+const MAX_ENCLOSING_FOLDERS: usize = 8;
+
+/// A file of an archive.
+pub(super) struct Entry {
+    /// The path, with `/` between its parts.
+    pub(super) name: String,
+    /// The content, or why it cannot be read.
+    pub(super) text: Result<String, String>,
+}
+
+/// Unpacks every file except clutter.
+pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Entry>, ArchiveError> {
+    let invalid = |error: ZipError| ArchiveError::Empty(format!("it is no zip archive ({error})"));
+    let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(invalid)?;
+    // `ZipArchive` shows only the last entry of each name, so duplicates need their own pass.
+    let mut directory =
+        ZipIterable::try_new(Cursor::new(bytes), zip::read::Config::default()).map_err(invalid)?;
+    let mut seen = HashSet::new();
+    for entry in directory.files().map_err(invalid)? {
+        let entry = entry.map_err(invalid)?;
+        // Names in a legacy encoding may differ only in bytes that are not UTF-8.
+        let name = file_name(entry.name_raw()).filter(|name| !name.contains(char::REPLACEMENT_CHARACTER));
+        if let Some(duplicate) = name.and_then(|name| seen.replace(name)) {
+            return Err(ArchiveError::Duplicate(duplicate));
+        }
+    }
+    let names: Vec<_> = archive.file_names_raw().map(file_name).collect();
+    let (mut entries, mut left) = (Vec::new(), MOST);
+    for (index, name) in names.into_iter().enumerate() {
+        let Some(name) = name else { continue };
+        let mut content = Vec::new();
+        let read = match archive.by_index(index) {
+            Ok(file) if file.is_symlink() => Err("it is a symbolic link: pack the file itself".to_owned()),
+            Ok(file) => file.take(left + 1).read_to_end(&mut content).map_err(|error| error.to_string()),
+            Err(error) => Err(explain(&error)),
+        };
+        left = left.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge)?;
+        let text = match read {
+            Ok(_) if content.starts_with(APPLE_DOUBLE) => continue,
+            Ok(_) if content.starts_with(ZIP) => {
+                Err("it is an archive itself: unpack it and import that".to_owned())
+            }
+            Ok(_) => decode(content).map_err(|error| error.to_string()),
+            Err(reason) => Err(reason),
+        };
+        entries.push(Entry { name, text });
+    }
+    Ok(entries)
+}
+
+/// Normalises the name of an entry. Returns `None` for folders and clutter.
+fn file_name(raw: &[u8]) -> Option<String> {
+    let name = String::from_utf8_lossy(raw).replace('\\', "/");
+    let name = name.trim_start_matches("./").trim_start_matches('/');
+    let is_skipped =
+        name.is_empty() || name.ends_with('/') || name.split('/').any(|part| CLUTTER.contains(&part));
+    (!is_skipped).then(|| name.to_owned())
+}
+
+fn explain(error: &ZipError) -> String {
+    match error {
+        ZipError::UnsupportedArchive(ZipError::PASSWORD_REQUIRED) => {
+            "it is protected by a password: pack it without one".into()
+        }
+        ZipError::CompressionMethodNotSupported(method) => {
+            format!("its compression method ({method}) is not supported: pack it with Deflate")
+        }
+        other => other.to_string(),
+    }
+}
+
+/// Whether `name` is a README or a similar file that lies outside every group.
+fn is_document(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    !name.contains('/')
+        && (name.starts_with("readme")
+            || name.starts_with("license")
+            || name.ends_with(".md")
+            || name == ".gitignore")
+}
+
+/// Removes the folders that enclose all groups (E014), and returns the names of the documents that lay beside the groups.
+pub(super) fn strip_enclosing_folders(entries: &mut Vec<Entry>) -> Result<Vec<String>, ArchiveError> {
+    let mut documents = Vec::new();
+    for _ in 0..=MAX_ENCLOSING_FOLDERS {
+        documents.extend(entries.extract_if(.., |entry| is_document(&entry.name)).map(|entry| entry.name));
+        let Some(folder) = enclosing_folder(entries)? else { break };
+        entries.iter_mut().for_each(|entry| entry.name.replace_range(..=folder.len(), ""));
+    }
+    Ok(documents)
+}
+
+/// Returns the folder that holds all entries, unless that folder is a group.
+fn enclosing_folder(entries: &[Entry]) -> Result<Option<String>, ArchiveError> {
+    let Some((folder, _)) = entries.first().and_then(|entry| entry.name.split_once('/')) else {
+        return Ok(None);
+    };
+    let inner: Option<Vec<&str>> =
+        entries.iter().map(|entry| entry.name.strip_prefix(folder)?.strip_prefix('/')).collect();
+    let Some(inner) = inner else { return Ok(None) };
+    if inner.iter().any(|name| [METADATA, OLD_METADATA].contains(name)) {
+        return Ok(Some(folder.to_owned()));
+    }
+    if !inner.iter().any(|name| name.contains('/')) {
+        return Ok(None);
+    }
+    match inner.iter().find(|name| !name.contains('/') && !is_document(name)) {
+        Some(file) => Err(ArchiveError::Ambiguous { folder: folder.to_owned(), file: (*file).to_owned() }),
+        None => Ok(Some(folder.to_owned())),
+    }
+}
