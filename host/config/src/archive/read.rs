@@ -3,6 +3,7 @@
 use super::entries::{Entry, strip_enclosing_folders, unpack};
 use super::metadata::{self, Metadata};
 use super::{ArchiveError, Item, METADATA, OLD_METADATA};
+use crate::syntax;
 use bytes::Bytes;
 use muster_core::config::{Given, Kind};
 use std::collections::BTreeMap;
@@ -64,7 +65,14 @@ fn parse<T>(
     parser: fn(&str) -> Option<T>,
 ) -> Result<Option<T>, ArchiveError> {
     let parse = |text: String| {
-        parser(text.trim_start_matches('\u{feff}')).ok_or_else(|| "its syntax is wrong".to_owned())
+        let text = text.trim_start_matches('\u{feff}');
+        parser(text).ok_or_else(|| match name {
+            METADATA => syntax::mistake(Kind::Yaml, text).map_or_else(
+                || "expected a list under `metadata:` whose items have a dataId and a group".into(),
+                |mistake| mistake.to_string(),
+            ),
+            _ => "expected lines such as GROUP.NAME~yaml.app=APPLICATION".into(),
+        })
     };
     text.map(|text| text.and_then(parse)).transpose().map_err(|reason| ArchiveError::Metadata(name, reason))
 }

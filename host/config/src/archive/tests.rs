@@ -154,6 +154,7 @@ fn an_unreadable_entry_is_named_once_with_its_cause() {
 
     let why = |archive: Bytes| read(archive).unwrap_err().to_string();
     assert!(why(packed_bytes(&[(METADATA, b"\xD5\xC5"), ("G/a", b"x")])).contains("not UTF-8"));
+    assert!(why(packed(&[(METADATA, "metadata:\n- {a"), ("G/a", "x")])).contains("cannot be read: line "));
     let plain = packed(&[("G/a", "x")]);
     assert!(why(packed_bytes(&[("x.zip", &plain)])).contains("x.zip (it is an archive itself"));
     // The flags are at offset 8 of a central directory header, and the method at offset 10.

@@ -3,7 +3,7 @@
 use super::namespaces::is_used;
 use super::{Call, ask, search};
 use crate::Author;
-use crate::archive::{self, ArchiveError, Contents, Style};
+use crate::archive::{self, ArchiveError, Item, Style};
 use crate::transfer::{Policy, TakeError, Taken};
 use ::http::StatusCode;
 use muster_core::config::{ConfigKey, Pattern, Search, canonical_namespace};
@@ -69,8 +69,13 @@ fn named(keys: &[ConfigKey]) -> Vec<Named<'_>> {
     keys.iter().map(|key| Named { data_id: key.data_id(), group: key.group() }).collect()
 }
 
-fn told(call: &Call<'_>, message: &str, taken: &Taken, contents: &Contents) -> Outcome {
-    let Contents { unrecognised, ignored, .. } = contents;
+fn told(
+    call: &Call<'_>,
+    message: &str,
+    taken: &Taken,
+    unrecognised: &[String],
+    ignored: &[String],
+) -> Outcome {
     let warnings = taken.mistakes.iter().map(|(key, mistake)| SyntaxWarning {
         data_id: key.data_id(),
         group: key.group(),
@@ -143,18 +148,12 @@ fn target<'c>(call: &'c Call<'_>) -> Result<Target<'c>, Refusal> {
     Ok(Target { namespace, policy, dry: ask::guards(call)?.for_import()?, by: ask::author(call) })
 }
 
-async fn take_in(
-    call: &Call<'_>,
-    to: &Target<'_>,
-    mut contents: Contents,
-    message: &str,
-) -> Result<Reply, Refusal> {
-    let items = std::mem::take(&mut contents.items);
+async fn take_in(call: &Call<'_>, to: &Target<'_>, items: Vec<Item>) -> Result<Taken, Refusal> {
     for item in &items {
         call.allow(&ConfigKey::new(to.namespace, &item.group, &item.data_id))?;
     }
     match call.app.configs.take_in(to.namespace, items, to.policy, to.dry, &to.by).await {
-        Ok(taken) => Ok(told(call, message, &taken, &contents)?),
+        Ok(taken) => Ok(taken),
         Err(error @ TakeError::Invalid(_)) => {
             Err(Refusal::Told(codes::DATA_VALIDATION_FAILED, error.to_string()))
         }
@@ -191,7 +190,8 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
         };
         Refusal::Told(code, error.to_string())
     })?;
-    take_in(call, &to, found, IMPORTED).await
+    let taken = take_in(call, &to, found.items).await?;
+    Ok(told(call, IMPORTED, &taken, &found.unrecognised, &found.ignored)?)
 }
 
 /// A configuration to clone, and its new name where it gets one.
@@ -249,7 +249,9 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         }
         items.push(item);
     }
-    take_in(call, &to, Contents { items, unrecognised, ignored: Vec::new() }, CLONED).await
+    // Syntax errors were reported when the originals were published.
+    let taken = Taken { mistakes: Vec::new(), ..take_in(call, &to, items).await? };
+    Ok(told(call, CLONED, &taken, &unrecognised, &[])?)
 }
 
 /// Those with the ids that are listed, or all that the other parameters name.
