@@ -4,9 +4,9 @@ use super::{ArchiveError, METADATA, MOST, OLD_METADATA};
 use crate::encoding::decode;
 use std::collections::HashSet;
 use std::io::{Cursor, Read};
-use zip::ZipArchive;
 use zip::result::ZipError;
 use zip::unstable::read::ZipIterable;
+use zip::{CompressionMethod, ZipArchive};
 
 /// Files and folders that operating systems and tools leave beside configurations.
 const CLUTTER: [&str; 8] =
@@ -47,11 +47,7 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Entry>, ArchiveError> {
     for (index, name) in names.into_iter().enumerate() {
         let Some(name) = name else { continue };
         let mut content = Vec::new();
-        let read = match archive.by_index(index) {
-            Ok(file) if file.is_symlink() => Err("it is a symbolic link: pack the file itself".to_owned()),
-            Ok(file) => file.take(left + 1).read_to_end(&mut content).map_err(|error| error.to_string()),
-            Err(error) => Err(explain(&error)),
-        };
+        let read = read_entry(&mut archive, index, left + 1, &mut content);
         left = left.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge)?;
         let text = match read {
             Ok(_) if content.starts_with(APPLE_DOUBLE) => continue,
@@ -66,6 +62,27 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Entry>, ArchiveError> {
     Ok(entries)
 }
 
+/// Appends at most `limit` bytes of an entry to `content`, or returns why it cannot be read.
+fn read_entry(
+    archive: &mut ZipArchive<Cursor<&[u8]>>,
+    index: usize,
+    limit: u64,
+    content: &mut Vec<u8>,
+) -> Result<usize, String> {
+    let entry = archive.by_index_data(index).map_err(|error| error.to_string())?;
+    if entry.encrypted() {
+        return Err("it is protected by a password: pack it without one".into());
+    }
+    if entry.is_symlink() {
+        return Err("it is a symbolic link: pack the file itself".into());
+    }
+    if ![CompressionMethod::Stored, CompressionMethod::Deflated].contains(&entry.compression()) {
+        return Err("its compression method is not supported: pack it with Deflate".into());
+    }
+    let file = archive.by_index(index).map_err(|error| error.to_string())?;
+    file.take(limit).read_to_end(content).map_err(|error| error.to_string())
+}
+
 /// Normalises the name of an entry. Returns `None` for folders and clutter.
 fn file_name(raw: &[u8]) -> Option<String> {
     let name = String::from_utf8_lossy(raw).replace('\\', "/");
@@ -73,18 +90,6 @@ fn file_name(raw: &[u8]) -> Option<String> {
     let is_skipped =
         name.is_empty() || name.ends_with('/') || name.split('/').any(|part| CLUTTER.contains(&part));
     (!is_skipped).then(|| name.to_owned())
-}
-
-fn explain(error: &ZipError) -> String {
-    match error {
-        ZipError::UnsupportedArchive(ZipError::PASSWORD_REQUIRED) => {
-            "it is protected by a password: pack it without one".into()
-        }
-        ZipError::CompressionMethodNotSupported(method) => {
-            format!("its compression method ({method}) is not supported: pack it with Deflate")
-        }
-        other => other.to_string(),
-    }
 }
 
 /// Whether `name` is a README or a similar file that lies outside every group.
