@@ -93,7 +93,7 @@ fn edited_group_keys() {
 fn edited_texts() {
     const KINDS: [Kind; 5] = [Kind::Json, Kind::Yaml, Kind::Xml, Kind::Toml, Kind::Properties];
     const LITERALS: [&str; 5] = [
-        r#"{"a": [1, "\u00e9", {"b": ${B:1}}]}"#,
+        r#"{"a": [1, "\u00e9", {"b": "${B:1}"} /* c */]} // d"#,
         "a: &x {b: [1, '@v@']}\nc: *x\nd: |\n  é\n---\n- ? e\n  : f\n",
         "<?xml version=\"1.0\"?>\n<!DOCTYPE a [<!ENTITY e 'x'>]>\n<a b=\"${c}\">&e;<![CDATA[é]]></a>",
         "[a.b]\nc = [1, \"é\", {d = ${D}}]\n[[e]]\nf = 1979-05-27\n",

@@ -365,7 +365,7 @@ fn a_text_that_is_not_what_its_type_says_is_pointed_at() {
     let broken = "{\"a\": 1,\n \"b\": }";
     let answer = form(V1, &format!("dataId={id}&group=G&type=json&content={}", encode(broken)));
     assert_eq!(answer.is(200, "true").header("muster-syntax"), Some("line 2, column 7: expected value"));
-    assert_eq!(publish(&id, "{\"port\": ${PORT:80}}", "").header("muster-syntax"), None);
+    assert_eq!(publish(&id, "{\"port\": \"${PORT:80}\"}", "").header("muster-syntax"), None);
     let past = node().get(format!("/nacos/v3/admin/cs/history/list?dataId={id}&groupName=G")).data();
     let marked = past["pageItems"].as_array().expect("records").iter().filter(|record| {
         let number = record["id"].as_str().unwrap_or_default();

@@ -1,7 +1,22 @@
-//! Placeholders (`${…}`, `@…@`), which whoever reads a text fills in: no parser is to stumble over them.
+//! TOML by its standard. Placeholders (`${…}`, `@…@`) may stand for keys and values.
 
+use super::mistake::{Parsed, fail};
 use std::borrow::Cow;
 use std::iter::{once, successors};
+use toml::de::DeTable;
+
+pub(super) fn check(text: &str) -> Parsed {
+    if DeTable::parse(text).is_ok() {
+        return Ok(());
+    }
+    // `DeTable` leaves numbers as text; the digits for a long placeholder would overflow an integer.
+    let filled = filled(text);
+    let Err(error) = DeTable::parse(&filled) else { return Ok(()) };
+    let start = error.span().map_or(0, |span| span.start);
+    let characters = filled.char_indices().take_while(|(offset, _)| *offset < start).count();
+    let offset = text.char_indices().nth(characters).map_or(text.len(), |(offset, _)| offset);
+    fail(offset, error.message().to_owned())
+}
 
 /// What a text begins with, and its bytes.
 enum Start {
@@ -11,7 +26,7 @@ enum Start {
 
 /// The text with digits in place of placeholders, so that all else stays where it is. Each gets another number, since two keys
 /// may not be the same. Time is that of the length of the text.
-pub(super) fn filled(text: &str) -> Cow<'_, str> {
+fn filled(text: &str) -> Cow<'_, str> {
     if !text.contains("${") && !text.contains('@') {
         return Cow::Borrowed(text);
     }

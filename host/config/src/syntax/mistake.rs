@@ -1,0 +1,50 @@
+//! Syntax errors and their positions.
+
+use std::borrow::Cow;
+use std::fmt;
+
+/// Where content cannot be parsed, and why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mistake {
+    /// The line, counted from 1.
+    pub line: usize,
+    /// The column in characters, counted from 1.
+    pub column: usize,
+    /// What is wrong.
+    pub what: String,
+}
+
+impl fmt::Display for Mistake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}, column {}: {}", self.line, self.column, self.what)
+    }
+}
+
+/// A mistake at a byte offset. The message never quotes the content, which may hold secrets.
+#[derive(Debug)]
+pub(super) struct SyntaxError {
+    offset: usize,
+    message: Cow<'static, str>,
+}
+
+pub(super) type Parsed<T = ()> = Result<T, SyntaxError>;
+
+pub(super) fn fail<T>(offset: usize, message: impl Into<Cow<'static, str>>) -> Parsed<T> {
+    Err(SyntaxError { offset, message: message.into() })
+}
+
+impl SyntaxError {
+    /// Converts the offset in `text` to a line and a column. Lines end with LF, CR LF or CR.
+    pub(super) fn locate(self, text: &str) -> Mistake {
+        let (mut line, mut column, mut previous) = (1, 1, '\0');
+        for (_, c) in text.char_indices().take_while(|(offset, _)| *offset < self.offset) {
+            match c {
+                '\n' if previous == '\r' => {}
+                '\n' | '\r' => (line, column) = (line + 1, 1),
+                _ => column += 1,
+            }
+            previous = c;
+        }
+        Mistake { line, column, what: self.message.into_owned() }
+    }
+}

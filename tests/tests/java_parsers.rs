@@ -1,0 +1,101 @@
+//! Compares the node's syntax check with the parsers of Java clients. Needs `java` and the jars that
+//! `clients/spring-cloud` installs.
+
+#[path = "../../host/config/src/syntax/cases.rs"]
+mod cases;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use cases::{READABLE, UNREADABLE};
+use muster_tests::process::{build_folder, run};
+use muster_tests::{Config, Node, Reply, Request, encode};
+use std::process::Command;
+use std::time::Duration;
+use tempfile::TempDir;
+
+const JAVA_DEADLINE: Duration = Duration::from_secs(300);
+const EDITED_CONTENTS: usize = 4_000;
+const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
+/// What an edit inserts.
+const PIECES: &[&str] = &[
+    "", "", "", "\n", "\n  ", "\r\n", " ", "\t", ": ", ":", "- ", "? ", "a", "é", "\"", "'", "[", "]", "{",
+    "}", ",", "#", "|", ">", "&a ", "*a", "!!str ", "---\n", "\\", "\\u", "%", "@", "${a}", "<", "&", ";",
+    "<!--", "//", "/*",
+];
+
+/// Returns, for each type and content, `ok` or the error of Java's parser.
+fn java_verdicts(contents: &[(&str, String)]) -> Vec<String> {
+    let jars = build_folder().parent().expect("target/<profile>").join("clients/spring-cloud/dependency");
+    assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
+    let folder = TempDir::with_prefix("muster-parsers-").expect("a temporary folder");
+    let (input, output) = (folder.path().join("input"), folder.path().join("output"));
+    let lines = contents.iter().map(|(kind, text)| format!("{kind} {}\n", BASE64_STANDARD.encode(text)));
+    std::fs::write(&input, lines.collect::<String>()).expect("written");
+    let mut java = Command::new("java");
+    java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(jars.join("*"));
+    java.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/java_parsers/Verdicts.java"))
+        .arg(&input)
+        .arg(&output);
+    run(&mut java, JAVA_DEADLINE);
+    let verdicts: Vec<_> =
+        std::fs::read_to_string(output).expect("verdicts").lines().map(str::to_owned).collect();
+    assert_eq!(verdicts.len(), contents.len());
+    verdicts
+}
+
+fn strict_node() -> Node {
+    Node::with(Config::new().text("config", "syntax", "refuse"))
+}
+
+fn publish(node: &Node, kind: &str, text: &str) -> Reply {
+    let form = format!("dataId=case&group=G&type={kind}&content={}", encode(text));
+    node.send(&Request::new("POST", "/nacos/v1/cs/configs").form(&form))
+}
+
+#[test]
+fn java_and_the_node_agree_with_the_table() {
+    let readable = READABLE.iter().map(|(kind, text)| (*kind, (*text).to_owned()));
+    let unreadable = UNREADABLE.iter().map(|(kind, text, ..)| (*kind, (*text).to_owned()));
+    let verdicts = java_verdicts(&readable.chain(unreadable).collect::<Vec<_>>());
+    let (of_readable, of_unreadable) = verdicts.split_at(READABLE.len());
+    let node = strict_node();
+    for ((kind, text), verdict) in READABLE.iter().zip(of_readable) {
+        assert_eq!(verdict, "ok", "{text:?}");
+        publish(&node, kind, text).is(200, "true");
+    }
+    for ((kind, text, line, _), verdict) in UNREADABLE.iter().zip(of_unreadable) {
+        assert_ne!(verdict, "ok", "{text:?}");
+        publish(&node, kind, text).has(400, &format!("line {line}, column"));
+    }
+}
+
+#[test]
+fn edited_content_that_java_reads_is_never_refused() {
+    let mut state = SEED;
+    // xorshift
+    let mut below = |limit: usize| {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        state as usize % limit
+    };
+    let mut contents = Vec::new();
+    for _ in 0..EDITED_CONTENTS {
+        let (kind, text) = READABLE[below(READABLE.len())];
+        // Without the byte order mark, which the node refuses before a key of properties although Java goes on.
+        let mut text: Vec<char> = text.trim_start_matches('\u{feff}').chars().collect();
+        for _ in 0..=below(2) {
+            let start = below(text.len() + 1);
+            text.splice(start..text.len().min(start + below(3)), PIECES[below(PIECES.len())].chars());
+        }
+        contents.push((kind, String::from_iter(text)));
+    }
+    let verdicts = java_verdicts(&contents);
+    let readable: Vec<_> = contents.iter().zip(verdicts).filter(|(_, verdict)| verdict == "ok").collect();
+    assert!(readable.len() > EDITED_CONTENTS / 10, "Java reads only {} of them", readable.len());
+    let node = strict_node();
+    for ((kind, text), _) in readable {
+        let reply = publish(&node, kind, text);
+        assert_eq!(reply.status, 200, "{kind} {text:?}: {}", reply.body);
+    }
+}
