@@ -61,7 +61,7 @@ async fn serve(file: &Path, settings: Settings, log: LogControl, give_back: fn()
         signals.stop_or(|| reread.all()).await;
         // The node may have ended by itself.
         let _ = told.send(());
-        signals.stop().await;
+        signals.stop_again().await;
     };
     tokio::select! {
         ended = running => ended.map(|()| exit::OK).map_err(|error| failed(&error)),

@@ -1,7 +1,13 @@
 //! What signals mean to a node. None but those that tell it to stop may end it.
 
 use std::io;
+use std::pin::pin;
+use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Stop signals within this time of the first are one request. A terminal signals the whole process group, and a wrapper
+/// such as `timeout` or a shell script forwards the signal as well.
+const SAME_REQUEST_WINDOW: Duration = Duration::from_secs(1);
 
 pub(super) struct Signals {
     terminate: Signal,
@@ -34,7 +40,21 @@ impl Signals {
         }
     }
 
-    /// The same, and calls `hangup` for every hangup.
+    /// Waits for a second stop request. Call it right after the first.
+    pub(super) async fn stop_again(&mut self) {
+        let mut window = pin!(tokio::time::sleep(SAME_REQUEST_WINDOW));
+        loop {
+            tokio::select! {
+                // A signal that is pending when the window ends arrived within it.
+                biased;
+                () = self.stop() => {}
+                () = &mut window => break,
+            }
+        }
+        self.stop().await;
+    }
+
+    /// Like [`Signals::stop`], and calls `hangup` for every hangup.
     pub(super) async fn stop_or(&mut self, mut hangup: impl FnMut()) {
         loop {
             let [quit, first, second] = &mut self.others;

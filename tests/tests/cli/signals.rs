@@ -2,9 +2,11 @@
 
 use muster_tests::node::{START_DEADLINE, command, ready_field};
 use muster_tests::ports::free_port;
-use muster_tests::process::{Process, wait_for_file};
+use muster_tests::process::{Process, line_of, wait_for_file};
 use muster_tests::wait::hold;
 use muster_tests::{Config, Http, Node, eventually};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -55,4 +57,35 @@ fn a_node_whose_outputs_nobody_reads_any_more_goes_on() {
         assert_eq!(http.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
     }
     assert_eq!(node.ended(), None);
+}
+
+#[test]
+fn two_stop_signals_at_once_drain_the_node() {
+    let mut node = Node::start();
+    // Both are pending when it continues, however slow this machine is.
+    node.pause_while(|| ["INT", "TERM"].into_iter().for_each(|signal| node.signal(signal)));
+    assert_eq!(node.wait().code(), Some(0), "{}", node.log());
+}
+
+#[test]
+fn a_later_stop_signal_ends_a_draining_node_at_once() {
+    let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
+    let config = Config::new().with_port(free_port);
+    let config = config.text("http", "grace", "5m").text("http", "request-timeout", "5m");
+    let mut node = Process::start(&mut command(&config, folder.path()), Some(folder.path()));
+    let line = line_of(&node.log, "muster ready ", START_DEADLINE);
+    // A request whose body never comes keeps the node draining.
+    let mut stream = TcpStream::connect(ready_field(&line, "http").expect("an address")).expect("connected");
+    let head = "POST /nacos/v1/cs/configs HTTP/1.1\r\nHost: muster\r\nExpect: 100-continue\r\n\
+                Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 9\r\n\r\n";
+    stream.write_all(head.as_bytes()).expect("sent");
+    stream.set_read_timeout(Some(START_DEADLINE)).expect("a timeout");
+    let mut status = [0; 12];
+    stream.read_exact(&mut status).expect("a status line");
+    assert_eq!(&status, b"HTTP/1.1 100");
+    let status = eventually(START_DEADLINE, || {
+        node.terminate();
+        node.ended().ok_or_else(|| node.log.text())
+    });
+    assert_eq!(status.code(), Some(130), "{}", node.log.text());
 }
