@@ -1,9 +1,10 @@
-//! `muster check-config`: everything that can be judged without opening anything.
+//! `muster check-config`: everything that can be judged without opening a port or writing a file.
 
 use super::{Failure, exit, print_line, runtime};
 use muster_registry::filters::Filters;
 use muster_registry::lookup::{Granted, PluginSource};
 use muster_registry::plugins;
+use muster_registry::rollout::Selection;
 use muster_registry::secrets::Secrets;
 use muster_server::node::member_key;
 use muster_settings::Settings;
@@ -34,7 +35,7 @@ pub(super) fn run(file: &Path) -> Result<u8, Failure> {
         mistakes.note(member_key(&settings, secrets));
         mistakes.note(muster_server::node::first_password(&settings, secrets));
     }
-    runtime()?.block_on(judge_plugins(&settings, secrets, &mut mistakes));
+    runtime()?.block_on(judge_plugins(file, &settings, secrets, &mut mistakes));
     if !mistakes.0.is_empty() {
         return Err(Failure::new(exit::USAGE, mistakes.0.join("\n")));
     }
@@ -43,10 +44,20 @@ pub(super) fn run(file: &Path) -> Result<u8, Failure> {
 }
 
 /// The plugins, and what is made of them; the latter only where everything that it takes is good.
-async fn judge_plugins(settings: &Settings, secrets: Option<Secrets>, mistakes: &mut Mistakes) {
+async fn judge_plugins(file: &Path, settings: &Settings, secrets: Option<Secrets>, mistakes: &mut Mistakes) {
     // Compiled anew: the node's own cache is not ours to write to.
-    let Some(host) = mistakes.note(PluginHost::new(HostOptions::default())) else { return };
-    let Some(components) = mistakes.note(plugins::components(settings)) else { return };
+    let options = HostOptions { cache_dir: None, ..plugins::host_options(settings) };
+    let Some(host) = mistakes.note(PluginHost::new(options)) else { return };
+    let Some(Selection { components, passed_over, .. }) = mistakes.note(Selection::of(settings)) else {
+        return;
+    };
+    for unused in passed_over {
+        print_line(&format!(
+            "{}: warning: a node starts without this file: {}",
+            file.display(),
+            unused.error
+        ));
+    }
     let granted = Granted::of(&components, &settings.lookup.kind);
     let loaded = mistakes.note(plugins::load(&host, components).await);
     let Some((secrets, _)) = secrets.zip(loaded) else { return };

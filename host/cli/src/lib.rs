@@ -80,8 +80,8 @@ enum Command {
     },
     /// Check a settings file, and say all that is wrong with it
     ///
-    /// Opens no port and touches no data. Reads the environment, the files of [secrets], [grpc.tls] and [http.tls] as
-    /// serve would, and loads the plugins that the settings name.
+    /// Opens no port and changes no data. Reads the environment, the files of [secrets], [grpc.tls] and [http.tls] as
+    /// serve would, and loads the plugins that a start would load, installed ones included.
     CheckConfig {
         /// The settings
         #[arg(value_name = "FILE")]

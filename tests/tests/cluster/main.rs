@@ -12,5 +12,6 @@ mod lookup;
 mod members;
 mod names;
 mod operators;
+mod plugin_restarts;
 mod plugins;
 mod watch;

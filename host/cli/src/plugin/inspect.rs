@@ -1,9 +1,10 @@
 //! `muster plugin inspect` and `list`: what a plugin is, without calling it.
 
 use super::{Failure, Found, failed, host, load_component, locate, pretty};
-use crate::{exit, print_line, runtime};
+use crate::{eprint_line, exit, print_line, runtime};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
 use muster_registry::plugins::{self, Component};
+use muster_registry::rollout::Selection;
 use muster_settings::Settings;
 use muster_trust::{Package, PublicKey, Signatures, Trust};
 use muster_wasm::{Manifest, PluginInfo};
@@ -27,8 +28,15 @@ pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, json: bool) -> Resu
 }
 
 pub(super) fn list(config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
-    let settings = settings(config)?;
-    let components = plugins::components(&settings).map_err(failed)?;
+    let components = if config.is_some() {
+        let selection = Selection::of(&settings(config)?).map_err(failed)?;
+        for unused in &selection.passed_over {
+            eprint_line(&format!("warning: a node starts without this file: {}", unused.error));
+        }
+        selection.components
+    } else {
+        plugins::bundled().map_err(failed)?
+    };
     let named: Vec<_> = components.clone();
     let infos = runtime()?.block_on(async { plugins::load(&host()?, components).await.map_err(failed) })?;
     let both = || named.iter().zip(&infos);

@@ -2,12 +2,12 @@
 
 use super::plugin::{Granted, PluginSource, unknown};
 use super::{Pace, Source, SwitchError};
-use crate::plugins::{self, Component};
-use crate::rollout::Kept;
+use crate::plugins::{Component, PluginsError};
+use crate::rollout::{Package, Rollouts, Selection, Wish, sha256};
 use crate::secrets::Secrets;
+use muster_core::plugin::PluginKind;
 use muster_settings::{STANDALONE, Settings};
-use muster_wasm::PluginHost;
-use std::collections::BTreeMap;
+use muster_wasm::{PluginHost, PluginState, PluginVersion};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 
@@ -38,53 +38,50 @@ pub struct Made<S> {
 /// Makes them of plugins, by what the settings file says at that moment.
 pub struct PluginMaker {
     host: PluginHost,
+    rollouts: Rollouts,
     file: Option<PathBuf>,
     address: String,
     port: u16,
     clustered: bool,
-    /// the lookups that the host has, by name
-    loaded: BTreeMap<String, Component>,
-    /// loaded for a source that is not settled yet
-    trying: Option<Component>,
-}
-
-/// What the settings file says, and the files that it names.
-struct Told {
-    settings: Settings,
-    secrets: Secrets,
-    lookups: Vec<Component>,
+    /// The version to restore if the switch in progress fails.
+    replaced: Option<PluginVersion>,
+    /// The file to record as active if the switch in progress succeeds.
+    new_file: Option<Package>,
 }
 
 impl PluginMaker {
-    /// For the node at `address`, whose settings are `settings` and whose host has loaded `lookups`.
+    /// Creates the maker for the node at `address`.
     pub fn new(
         host: PluginHost,
+        rollouts: Rollouts,
         settings: &Settings,
-        lookups: Vec<Component>,
         address: (&str, u16),
         clustered: bool,
     ) -> Self {
-        let loaded = lookups.into_iter().map(|one| (name(&one).to_owned(), one)).collect();
         let file = settings.file.clone();
         let (address, port) = (address.0.to_owned(), address.1);
-        Self { host, file, address, port, clustered, loaded, trying: None }
+        Self { host, rollouts, file, address, port, clustered, replaced: None, new_file: None }
     }
 
-    /// The plugin of this name as it is now: loaded when it is new, another one, or may read other files.
-    async fn have(&mut self, component: &Component) -> Result<(), SwitchError> {
-        let former = self.loaded.get(name(component));
-        if former == Some(component) {
-            return Ok(());
+    /// Makes `component` the active version, unless it already is with the same grants.
+    async fn activate(&mut self, component: Component) -> Result<(), PluginsError> {
+        let Component { origin, wasm, mut manifest } = component;
+        let mut is_quarantined = false;
+        if let Some(active) = self.host.active(PluginKind::MemberLookup, &manifest.plugin.name) {
+            let (info, former) = (active.info(), active.manifest());
+            if former == manifest && info.inspection.sha256 == sha256(&wasm) {
+                return Ok(());
+            }
+            is_quarantined = info.state == PluginState::CalledOff;
+            // Until the switch is settled, the source in use may be of this plugin too.
+            add_missing(&mut manifest.grants.files, former.grants.files);
+            add_missing(&mut manifest.grants.fetch, former.grants.fetch);
+            add_missing(&mut manifest.grants.names, former.grants.names);
         }
-        let mut trial = component.clone();
-        if let Some(former) = former {
-            // Until it is settled, the source in use may be of this plugin too.
-            trial.manifest.grants.files.extend(former.manifest.grants.files.iter().cloned());
-            trial.manifest.grants.fetch.extend(former.manifest.grants.fetch.iter().cloned());
-            trial.manifest.grants.names.extend(former.manifest.grants.names.iter().cloned());
-        }
-        self.trying = Some(component.clone());
-        plugins::load(&self.host, vec![trial]).await?;
+        let prepared = self.host.prepare(wasm, manifest).await;
+        let version = prepared.map_err(|source| PluginsError::Load { path: origin, source })?;
+        version.call_off(is_quarantined);
+        self.replaced = self.host.activate(&version);
         Ok(())
     }
 }
@@ -94,48 +91,53 @@ impl Maker for PluginMaker {
 
     async fn make(&mut self, kind: &str) -> Result<Made<PluginSource>, SwitchError> {
         let file = self.file.clone().ok_or(SwitchError::NoFile)?;
-        let read = tokio::task::spawn_blocking(move || Told::read(&file)).await;
-        let Told { settings, secrets, lookups } = read.map_err(|_| SwitchError::Stopping)??;
-        let Some(component) = lookups.iter().find(|one| name(one) == kind) else {
-            let known: Vec<String> = lookups.iter().map(|one| name(one).to_owned()).collect();
+        let read = tokio::task::spawn_blocking(move || read_settings(&file)).await;
+        let (settings, secrets, mut selection) = read.map_err(|_| SwitchError::Stopping)??;
+        let identity = (PluginKind::MemberLookup, kind.to_owned());
+        let Some(component) = selection.components.iter().find(|one| one.identity() == identity).cloned()
+        else {
+            if selection.has_file(&identity) {
+                return Err(SwitchError::NotWritten { asked: identity.1, written: settings.lookup.kind });
+            }
+            let all = selection.components.iter().map(Component::identity);
+            let known: Vec<String> = all.filter(|one| one.0 == identity.0).map(|one| one.1).collect();
             return Err(unknown(kind, &known).into());
         };
         if settings.lookup.kind != kind {
-            let (asked, written) = (kind.to_owned(), settings.lookup.kind);
-            return Err(SwitchError::NotWritten { asked, written });
+            return Err(SwitchError::NotWritten { asked: identity.1, written: settings.lookup.kind });
         }
         if self.clustered && kind == STANDALONE {
             return Err(SwitchError::Standalone);
         }
-        self.have(component).await?;
-        let granted = Granted::of(&lookups, kind);
+        self.new_file = selection.take_new(&identity);
+        self.activate(component).await?;
+        let granted = Granted::of(&selection.components, kind);
         let source =
             PluginSource::new(&self.host, &secrets, &settings, granted, &self.address, self.port).await?;
         Ok(Made { source, pace: Pace::from(&settings.lookup) })
     }
 
     async fn settle(&mut self, used: bool) {
-        let Some(component) = self.trying.take() else { return };
-        let name = name(&component).to_owned();
-        if used {
-            self.loaded.insert(name, component);
-        } else if let Some(former) = self.loaded.get(&name)
-            && let Err(error) = plugins::load(&self.host, vec![former.clone()]).await
-        {
-            tracing::error!(plugin = name, %error, "the former plugin could not be loaded again");
+        if let Some(former) = self.replaced.take().filter(|_| !used) {
+            drop(self.host.activate(&former));
+        }
+        if let Some(package) = self.new_file.take().filter(|_| used) {
+            let identity = package.component.identity();
+            if let Err(error) = self.rollouts.ask(identity, Wish::Adopt(Box::new(package))).await {
+                tracing::error!(%error, "failed to record the new lookup; the next start reads its file again");
+            }
         }
     }
 }
 
-impl Told {
-    fn read(file: &Path) -> Result<Self, SwitchError> {
-        let settings = Settings::load(file)?;
-        let secrets = Secrets::load(&settings.secrets)?;
-        let lookups = plugins::lookups(Kept::with_installed(&settings)?);
-        Ok(Self { settings, secrets, lookups })
-    }
+/// Reads the settings file and the files that it names, as a start would.
+fn read_settings(file: &Path) -> Result<(Settings, Secrets, Selection), SwitchError> {
+    let settings = Settings::load(file)?;
+    let (secrets, selection) = (Secrets::load(&settings.secrets)?, Selection::of(&settings)?);
+    Ok((settings, secrets, selection))
 }
 
-fn name(component: &Component) -> &str {
-    &component.manifest.plugin.name
+fn add_missing(grants: &mut Vec<String>, mut others: Vec<String>) {
+    others.retain(|other| !grants.contains(other));
+    grants.extend(others);
 }

@@ -205,6 +205,7 @@ async fn validated(kind: &str, plugin: &MemberLookup, told: &Settings) -> Result
 mod tests {
     use super::*;
     use crate::plugins;
+    use crate::rollout::Selection;
     use muster_wasm::HostOptions;
     use std::path::Path;
 
@@ -214,9 +215,9 @@ mod tests {
         let text = format!("[lookup]\ntype = \"{kind}\"\n[lookup.settings]\n{settings}\n");
         std::fs::write(&file, text).unwrap();
         let settings = settings::Settings::load(&file).unwrap();
-        let components = plugins::components(&settings).unwrap();
-        let granted = Granted::of(&components, kind);
-        let lookups = plugins::lookups(components);
+        let mut lookups = Selection::of(&settings).unwrap().components;
+        lookups.retain(|one| one.manifest.plugin.kind == PluginKind::MemberLookup);
+        let granted = Granted::of(&lookups, kind);
         let host =
             PluginHost::new(HostOptions { pool: 16, max_in_flight: 8, ..HostOptions::default() }).unwrap();
         plugins::load(&host, lookups).await.unwrap();

@@ -2,6 +2,7 @@
 
 use super::kept::Origin;
 use super::package::{Package, admit};
+use super::story::Event;
 use super::task::Task;
 use super::together::Saying;
 use super::{Command, RolloutError, Wish};
@@ -20,6 +21,7 @@ impl Task {
             Wish::Promote { to_the_end } => self.promote(&whom, to_the_end).await,
             Wish::RollBack => self.back(&whom).await,
             Wish::CallOff(off) => self.call_off(&whom, off).map(Some),
+            Wish::Adopt(package) => self.adopt(&whom, &package).await.map(|()| None),
         };
         // Each turn of the loop takes all sayings: one that is there now came of this command, which ends with it.
         let act = act.map(|act| act.or_else(|| self.sayings.pop().map(|saying| saying.act)));
@@ -90,6 +92,15 @@ impl Task {
         (entry.candidate, entry.approved) = (Some(version), approved);
         self.save().await;
         self.begin_own(whom.clone(), package);
+        Ok(())
+    }
+
+    async fn adopt(&mut self, whom: &Identity, package: &Package) -> Result<(), RolloutError> {
+        let version = self.store(package).await?;
+        let date = self.parts.clock.date();
+        self.plugins.entry(whom.clone()).or_default().stories.tell(&version, date, Event::Switched);
+        self.kept.entry(whom, Origin::Folder).activate_file(version);
+        self.save().await;
         Ok(())
     }
 

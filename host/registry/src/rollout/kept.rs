@@ -4,13 +4,12 @@
 //! plugin uses. What is there and does not have its digest is an error: nothing falls back to another version unseen.
 
 use super::files::Files;
-use super::package::{Package, admit, sha256};
-use crate::plugins::{self, Component, Identity, KeptError, OwnFiles, PluginsError};
+use super::package::{Package, sha256};
+use crate::plugins::{Identity, KeptError};
 use bytes::Bytes;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::Digests;
-use muster_settings::Settings;
-use muster_trust::{self as trust, Statement, Trust};
+use muster_trust::{self as trust, Statement};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -69,6 +68,9 @@ pub(super) struct Entry {
     /// the file of the folder that was taken last; it is taken again when it is another one
     #[serde(default)]
     pub(super) folder: Option<Digests>,
+    /// The file in `folder` was refused before it ran. The reason may lie in the settings, so the next start tries it again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) retry: bool,
     /// an operator wants it not to be called
     #[serde(default)]
     pub(super) called_off: bool,
@@ -87,8 +89,16 @@ impl Entry {
             sending: None,
             approved: None,
             folder: None,
+            retry: false,
             called_off: false,
         }
+    }
+
+    /// Records that a file of `plugins.directory` became active without a rollout.
+    pub(super) fn activate_file(&mut self, file: Digests) {
+        self.candidate.take_if(|candidate| *candidate == file);
+        (self.origin, self.retry) = (Origin::Folder, false);
+        (self.active, self.folder) = (Some(file.clone()), Some(file));
     }
 
     pub(super) fn digests(&self) -> impl Iterator<Item = &Digests> {
@@ -101,13 +111,6 @@ impl Entry {
 struct Wanted {
     format: u32,
     plugins: Vec<Entry>,
-}
-
-/// What of `plugins.directory` counts.
-struct OfFolder {
-    own: BTreeMap<Identity, Component>,
-    /// plugins whose file is there but cannot be used: what is installed of them stays
-    left: BTreeSet<Identity>,
 }
 
 /// All that is installed.
@@ -146,127 +149,6 @@ impl Kept {
         Ok(Self { folder, entries })
     }
 
-    /// The components that a node with these settings starts with.
-    ///
-    /// # Errors
-    /// [`PluginsError`].
-    pub fn components(&mut self, settings: &Settings) -> Result<Vec<Component>, PluginsError> {
-        let OfFolder { own, left } = self.of_folder(settings)?;
-        plugins::components_with(settings, own, |all| {
-            let own = |one: &Component| {
-                settings.plugins.directory.as_ref().is_some_and(|folder| one.origin.starts_with(folder))
-            };
-            let gone = |identity: &Identity| !left.contains(identity) && !all.get(identity).is_some_and(own);
-            let trust = Trust::from_settings(settings);
-            // What the policy of today refuses gives way to what now lies in the folder, which it took: signed later, say.
-            let is_refused = |entry: &Entry| {
-                let admitted =
-                    entry.active.as_ref().map(|digests| self.admitted(digests, &trust, entry.origin));
-                matches!(admitted, Some(Err(PluginsError::Trust { .. })))
-            };
-            let refused = self.entries.iter().filter(|(_, entry)| is_refused(entry));
-            let refused: Vec<Identity> = refused.map(|(identity, _)| identity.clone()).collect();
-            self.entries.retain(|identity, entry| {
-                entry.origin == Origin::Installed || !(gone(identity) || refused.contains(identity))
-            });
-            let bundled = plugins::bundled()?;
-            let is_bundled = |identity: &Identity| bundled.iter().any(|one| one.identity() == *identity);
-            for component in all.values().filter(|one| own(one)) {
-                let (identity, package) = (component.identity(), Package::of_file(&component.origin)?);
-                // One of which nothing was ever used is new again when its file is another one: signed by now, say.
-                let is_known = self.get(&identity).is_some_and(|entry| {
-                    entry.digests().next().is_some()
-                        || entry.folder == Some(package.digests())
-                        || is_bundled(&identity)
-                });
-                if is_known {
-                    continue;
-                }
-                let digests = self.store(&package)?;
-                let entry = self.entry(&component.identity(), Origin::Folder);
-                (entry.active, entry.folder) = (Some(digests.clone()), Some(digests));
-            }
-            for (identity, entry) in &self.entries {
-                let active = match &entry.active {
-                    Some(digests) => Some(self.admitted(digests, &trust, entry.origin)?),
-                    None => bundled.iter().find(|one| one.identity() == *identity).cloned(),
-                };
-                match active {
-                    // its own origin is what errors should name
-                    Some(component) if all.get(identity).is_some_and(|one| is_same(one, &component)) => {}
-                    Some(component) => drop(all.insert(identity.clone(), component)),
-                    None => drop(all.remove(identity)),
-                }
-            }
-            Ok(())
-        })
-    }
-
-    /// The components of these settings, with what was installed over the API in place of others. Changes nothing.
-    ///
-    /// # Errors
-    /// [`PluginsError`].
-    pub fn with_installed(settings: &Settings) -> Result<Vec<Component>, PluginsError> {
-        let (kept, trust) = (Self::load(&settings.node.data_dir)?, Trust::from_settings(settings));
-        plugins::components_with(settings, kept.of_folder(settings)?.own, |all| {
-            for (identity, entry) in kept.entries.iter().filter(|(_, one)| one.origin == Origin::Installed) {
-                if let Some(digests) = &entry.active {
-                    all.insert(identity.clone(), kept.admitted(digests, &trust, entry.origin)?);
-                }
-            }
-            Ok(())
-        })
-    }
-
-    /// The files of the folder that count. What a running node leaves alone when it is put there, it leaves alone at a start,
-    /// too: the mistake would otherwise show weeks later, and there would be no registry.
-    ///
-    /// # Errors
-    /// [`PluginsError`]: the folder cannot be read, or a file that this node has not refused before is not trusted.
-    fn of_folder(&self, settings: &Settings) -> Result<OfFolder, PluginsError> {
-        let OwnFiles { taken, refused } = plugins::own_files(settings)?;
-        let (mut own, mut left) = (BTreeMap::new(), BTreeSet::new());
-        for (path, error) in refused {
-            let whom = self.known_by(&path);
-            if matches!(error, PluginsError::Trust { .. }) {
-                if whom.is_none() || Package::of_file(&path).is_ok_and(|package| !self.has_refused(&package))
-                {
-                    return Err(error);
-                }
-                tracing::warn!(%error, "a file of plugins.directory is left alone");
-            }
-            left.extend(whom);
-        }
-        for component in taken {
-            let identity = component.identity();
-            let is_last = || {
-                let digest = sha256(&component.wasm);
-                let last = self.get(&identity).and_then(|entry| entry.folder.as_ref());
-                last.is_some_and(|last| last.component == digest)
-            };
-            if !plugins::is_reserved(&identity, settings) && (!own.contains_key(&identity) || is_last()) {
-                own.insert(identity, component);
-            }
-        }
-        Ok(OfFolder { own, left })
-    }
-
-    /// The plugin whose file this was when it was taken last, whatever its manifest says by now.
-    fn known_by(&self, path: &Path) -> Option<Identity> {
-        let digest = sha256(&plugins::read_component(path).ok()?);
-        let is_it = |entry: &Entry| {
-            [&entry.folder, &entry.active].into_iter().flatten().any(|one| one.component == digest)
-        };
-        self.entries.iter().find(|(_, entry)| is_it(entry)).map(|(identity, _)| identity.clone())
-    }
-
-    /// Whether this node looked at the version before and does not use it.
-    fn has_refused(&self, package: &Package) -> bool {
-        let digests = Some(package.digests());
-        let entry = self.get(&package.component.identity());
-        entry.is_some_and(|entry| entry.folder == digests && entry.active != digests)
-    }
-
     /// What other members may be given of it.
     pub fn files(&self) -> Files {
         Files(self.folder.clone())
@@ -278,6 +160,10 @@ impl Kept {
 
     pub(super) fn all(&self) -> impl Iterator<Item = (&Identity, &Entry)> {
         self.entries.iter()
+    }
+
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&Identity, &Entry) -> bool) {
+        self.entries.retain(|identity, entry| keep(identity, entry));
     }
 
     /// The entry of a plugin, made where there is none.
@@ -297,14 +183,6 @@ impl Kept {
             }
         }
         Ok(digests)
-    }
-
-    /// A version that was stored, if the policy of today takes it.
-    fn admitted(&self, digests: &Digests, trust: &Trust, origin: Origin) -> Result<Component, PluginsError> {
-        let package = self.package(digests)?;
-        let path = package.component.origin.clone();
-        admit(&package, trust, origin).map_err(|source| PluginsError::Trust { path, source })?;
-        Ok(package.component)
     }
 
     /// A version that was stored.
@@ -385,10 +263,3 @@ impl Kept {
         }
     }
 }
-
-fn is_same(one: &Component, other: &Component) -> bool {
-    one.wasm == other.wasm && one.manifest == other.manifest
-}
-
-#[cfg(test)]
-mod tests;

@@ -11,6 +11,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `kept` | installed versions in the data directory, and which of them is wanted |
+//! | `selection` | which versions a node starts with |
 //! | `package` | the files of a plugin; `verify`, which every version passes before it is compiled |
 //! | `folder` | what is new in `plugins.directory` |
 //! | `files` | files of versions, from member to member |
@@ -32,6 +33,7 @@ mod kept;
 mod lives;
 mod package;
 mod plugin;
+mod selection;
 mod story;
 mod task;
 mod together;
@@ -45,6 +47,8 @@ pub use kept::Kept;
 pub(crate) use lives::retry_in;
 pub use lives::{Lives, VERSIONS, Versions};
 pub use package::Package;
+pub(crate) use package::sha256;
+pub use selection::{PassedOver, Selection};
 pub use task::Parts;
 pub use trial::Trials;
 pub(crate) use trial::{Call, Lane, Trial};
@@ -168,6 +172,8 @@ pub(crate) enum Wish {
     RollBack,
     /// the plugin not to be called, or to be called again
     CallOff(bool),
+    /// a file that the lookup switch has loaded to be recorded as the active version
+    Adopt(Box<Package>),
 }
 
 /// Where the answer to an operator goes.

@@ -86,6 +86,6 @@ pub(super) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result
 }
 
 /// In lower-case hex.
-pub(super) fn sha256(bytes: &[u8]) -> String {
+pub(crate) fn sha256(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }

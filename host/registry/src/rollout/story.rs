@@ -36,6 +36,8 @@ pub(super) enum Event {
     Found,
     /// the same, active at a start before anything was told of it
     Loaded,
+    /// the same, made active by a switch of the lookup
+    Switched,
     /// from the member that it was sent to
     Passed,
     /// while this node was away
@@ -142,6 +144,7 @@ impl Step {
             Event::Sent(by) => format!("installed {}", who(&by)),
             Event::Found => "found in plugins.directory".into(),
             Event::Loaded => "active when the node started, from plugins.directory".into(),
+            Event::Switched => "active when the lookup was switched, from plugins.directory".into(),
             Event::Passed => "installed over another member".into(),
             Event::Missed => "made active by the other members while this one was away".into(),
             Event::Asked(by, what) => format!("{what} {}", who(&by)),
@@ -226,6 +229,7 @@ impl Task {
                 self.sent = Some((package.digests(), by));
                 return;
             }
+            Wish::Adopt(_) => return,
             Wish::Promote { to_the_end: false } => "sent on to its next stage",
             Wish::Promote { to_the_end: true } => "made active without waiting",
             Wish::RollBack => "taken back",

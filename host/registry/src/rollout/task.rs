@@ -166,11 +166,6 @@ impl Task {
                     plugin.stories.begin(active, date, Event::Loaded);
                 }
             }
-            if entry.called_off
-                && let Some(active) = self.active(&whom)
-            {
-                active.call_off(true);
-            }
             let Some(digests) = entry.candidate else { continue };
             if !self.is_own(&whom) || entry.folder.as_ref() != Some(&digests) {
                 // What the members want of it comes below.
@@ -231,7 +226,7 @@ impl Task {
     async fn found(&mut self, package: Package) {
         let (whom, digests) = (package.component.identity(), package.digests());
         let last = self.kept.get(&whom).and_then(|entry| entry.folder.clone());
-        if last.as_ref() == Some(&digests) {
+        if last.as_ref() == Some(&digests) && !self.kept.get(&whom).is_some_and(|entry| entry.retry) {
             return;
         }
         let path = package.component.origin.clone();
@@ -251,18 +246,20 @@ impl Task {
             let act = self.send(&whom, package, None).await;
             act.map(|act| self.sayings.push(Saying { whom: whom.clone(), act, reply: None }))
         };
+        let is_untrusted = matches!(installed, Err(RolloutError::NotTrusted { .. }));
         match installed {
             Ok(()) => tracing::info!(file = origin, "a new version is in plugins.directory"),
             Err(RolloutError::IsActive { .. }) => {}
             Err(error) => {
                 tracing::warn!(file = origin, %error, "a file of plugins.directory is left alone");
                 // That nobody signed it stops a start, unless this node has seen it and went on.
-                if !matches!(error, RolloutError::NotTrusted { .. }) {
+                if !is_untrusted {
                     return;
                 }
             }
         }
-        self.kept.entry(&whom, Origin::Folder).folder = Some(digests);
+        let entry = self.kept.entry(&whom, Origin::Folder);
+        (entry.folder, entry.retry) = (Some(digests), is_untrusted);
         self.save().await;
     }
 
@@ -480,6 +477,8 @@ impl Task {
         self.watch(whom, Stage::Probation, former.as_ref());
         let entry = self.kept.entry(whom, origin);
         entry.origin = origin;
+        // A file that was refused earlier must not replace this version after a restart.
+        entry.retry = false;
         entry.has_previous = former.is_some();
         entry.previous = entry.active.replace(digests);
         (entry.candidate, entry.approved) = (None, None);
@@ -547,6 +546,9 @@ impl Task {
             version.retire();
         }
         let entry = self.kept.entry(whom, candidate.origin);
+        // Later refusals are final: validation compares with instances that a node does not have yet after its start.
+        let never_ran = candidate.version.is_none() && matches!(reason, Reason::Refused(_));
+        entry.retry |= never_ran && entry.folder.as_ref() == Some(&candidate.digests);
         (entry.candidate, entry.approved) = (None, None);
         self.save().await;
     }

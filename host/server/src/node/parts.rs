@@ -21,9 +21,9 @@ use muster_raft::{InitialRows, OpenError, RaftOptions, Store};
 use muster_registry::http::Limits as ParamLimits;
 use muster_registry::lookup::{self, Lookup, LookupHandle, LookupOptions, Pace, PluginMaker, PluginSource};
 use muster_registry::naming::{self, Executors, Inbox};
-use muster_registry::plugins::{self, Component};
+use muster_registry::plugins::{self, PluginsError};
 use muster_registry::remembered;
-use muster_registry::rollout::Kept;
+use muster_registry::rollout::{Kept, Rollouts, Selection};
 use muster_registry::secrets::Secrets;
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_settings::{Entry, PortTls, Settings};
@@ -204,19 +204,18 @@ pub(super) fn raft_options(settings: &Settings, data_dir: &DataDir, host: &str, 
 
 /// Starts the plugin host and loads all plugins: the bundled ones, those of the folder, those that were installed.
 pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, StartError> {
-    let host = plugins::host(settings).map_err(plugins::PluginsError::from)?;
-    let mut kept = Kept::load(&settings.node.data_dir).map_err(plugins::PluginsError::from)?;
-    let components = kept.components(settings)?;
-    kept.save().map_err(plugins::PluginsError::from)?;
-    plugins::load(&host, components.clone()).await?;
-    Ok(LoadedPlugins { host, lookups: plugins::lookups(components), kept })
+    let host = PluginHost::new(plugins::host_options(settings)).map_err(PluginsError::from)?;
+    let selection = Selection::of(settings)?;
+    let granted = lookup::Granted::of(&selection.components, &settings.lookup.kind);
+    let kept = selection.load(&host).await?;
+    Ok(LoadedPlugins { host, granted, kept })
 }
 
 /// The plugins of a start.
 pub(super) struct LoadedPlugins {
     pub(super) host: PluginHost,
-    /// those that can be the source of the members
-    pub(super) lookups: Vec<Component>,
+    /// what the lookup of the settings may read and ask
+    pub(super) granted: lookup::Granted,
     /// which versions are wanted
     pub(super) kept: Kept,
 }
@@ -259,18 +258,18 @@ pub(super) async fn start_naming(
     naming::start(&stages.naming, clock.clone(), naming, rows, inbox, executors).await
 }
 
-/// Looks the members up for the first time, and goes on looking. `lookups`: the plugins that can be the source.
+/// Looks the members up for the first time, and goes on looking.
 pub(super) async fn start_lookup(
     node: &Common<'_>,
     plugins: &PluginHost,
-    lookups: Vec<Component>,
+    granted: lookup::Granted,
+    rollouts: Rollouts,
     members: Members,
 ) -> Result<LookupHandle, StartError> {
     let Common { settings, stages, data_dir, secrets, host, port, links, .. } = node;
     let (port, clustered) = (*port, links.is_some());
-    let granted = lookup::Granted::of(&lookups, &settings.lookup.kind);
     let source = PluginSource::new(plugins, secrets, settings, granted, host, port).await?;
-    let maker = PluginMaker::new(plugins.clone(), settings, lookups, (host, port), clustered);
+    let maker = PluginMaker::new(plugins.clone(), rollouts, settings, (host, port), clustered);
     let (pace, kept) = (Pace::from(&settings.lookup), data_dir.file("members.json"));
     let mut lookup = Lookup::new(source, maker, LookupOptions { pace, kept, clustered }, members.clone());
     let next = lookup.first().await.map_err(lookup::LookupError::from)?;

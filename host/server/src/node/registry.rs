@@ -18,6 +18,7 @@ use muster_registry::grants::Grants;
 use muster_registry::lists::Lists;
 use muster_registry::lookup::LookupHandle;
 use muster_registry::naming::{self, Executors, NamingHandle, Published, Pusher, Requests};
+use muster_registry::plugins::PluginsError;
 use muster_registry::rollout::{self, Files, Lives, Rollouts};
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_registry::{grpc, http, opinions, probe};
@@ -62,7 +63,7 @@ pub(super) async fn start(
     tls: CurrentTls,
 ) -> Result<Registry, StartError> {
     let Common { settings, stages, clock, secrets, store, links, .. } = node;
-    let LoadedPlugins { host: plugins, lookups, kept } = plugins;
+    let LoadedPlugins { host: plugins, granted, kept } = plugins;
     let filters = Filters::load(&plugins, secrets, &settings.filters, &settings.subscribers).await?;
     let published = Arc::new(Published::default());
     let switches = Arc::<ArcSwap<Switches>>::default();
@@ -145,14 +146,16 @@ pub(super) async fn start(
     probe::start(&stages.work, prober, naming.clone(), probe_jobs);
     let follower = binder.clone();
     stages.work.spawn("filters", |stop| follower.catch_up(stop));
-    rollouts.start(&stages.work, wishes, versions, kept, settings);
     if let Some(links) = links {
         opinions::start(&stages.work, links.clone(), naming.clone(), asked);
     }
     probe::start_proposals(&stages.work, naming.clone(), clock.clone(), commands);
 
     let members = Members::new(&node.host, node.port);
-    let lookup = parts::start_lookup(node, &plugins, lookups, members.clone()).await?;
+    let lookup = parts::start_lookup(node, &plugins, granted, rollouts.clone(), members.clone()).await?;
+    // Only now, when the filters and the lookup work, do new files count as the active versions.
+    kept.save().map_err(PluginsError::from)?;
+    rollouts.start(&stages.work, wishes, versions, kept, settings);
     let lives = Lives::new(plugins.clone(), rollouts.clone(), members.list(), clock.clone());
     members.identify(id);
     members.tell("raftMetaData", muster_cluster::raft_info(&store.status()));

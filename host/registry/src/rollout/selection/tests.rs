@@ -1,0 +1,263 @@
+use super::*;
+use bytes::Bytes;
+use muster_core::rollout::Digests;
+use muster_trust::{self as trust, Unsigned};
+use std::fs;
+use tempfile::TempDir;
+
+const MANIFEST: &str = "[plugin]\nname = \"own\"\nkind = \"member-lookup\"\n";
+
+fn own() -> Identity {
+    (PluginKind::MemberLookup, "own".into())
+}
+
+/// The directories and settings of a node.
+struct Node {
+    root: TempDir,
+    settings: Settings,
+}
+
+impl Node {
+    fn new() -> Self {
+        let (root, mut settings) = (tempfile::tempdir().unwrap(), Settings::default());
+        fs::create_dir(root.path().join("F")).unwrap();
+        settings.plugins.directory = Some(root.path().join("F"));
+        settings.node.data_dir = root.path().join("data");
+        Self { root, settings }
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.root.path().join("F").join(name)
+    }
+
+    fn put(&self, stem: &str, wasm: &str, manifest: &str) {
+        fs::write(self.file(&format!("{stem}.wasm")), wasm).unwrap();
+        fs::write(self.file(&format!("{stem}.toml")), manifest).unwrap();
+    }
+
+    fn remove(&self, name: &str) {
+        fs::remove_file(self.file(name)).unwrap();
+    }
+
+    fn message(&self, error: &PluginsError) -> String {
+        error.to_string().replace(&format!("{}/", self.root.path().display()), "")
+    }
+
+    /// Starts the node without compiling, and returns the bytes of the active version of `own`.
+    fn start(&self) -> Result<Option<Bytes>, String> {
+        let selection = Selection::of(&self.settings).map_err(|error| self.message(&error))?;
+        let wasm = selection.components.iter().find(|one| one.manifest.plugin.name == "own");
+        let wasm = wasm.map(|one| one.wasm.clone());
+        selection.store().unwrap().save().unwrap();
+        Ok(wasm)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let selection = Selection::of(&self.settings).unwrap();
+        selection.passed_over.iter().map(|file| self.message(&file.error)).collect()
+    }
+
+    fn kept(&self) -> Kept {
+        Kept::load(&self.settings.node.data_dir).unwrap()
+    }
+
+    /// Records a file as a running node does that refuses it.
+    fn refuse(&self, name: &str) {
+        let (package, mut kept) = (Package::of_file(&self.file(name)).unwrap(), self.kept());
+        kept.entry(&package.component.identity(), Origin::Folder).folder = Some(package.digests());
+        kept.save().unwrap();
+    }
+
+    /// Records an unsigned version as installed over the API.
+    fn install(&mut self, wasm: &'static str) -> Digests {
+        self.settings.plugins.unsigned = Some(Unsigned::Warn);
+        let files = trust::Package { wasm: wasm.into(), manifest: MANIFEST.into(), signature: None };
+        let mut kept = self.kept();
+        let digests = kept.store(&Package::new("own".into(), files).unwrap()).unwrap();
+        kept.entry(&own(), Origin::Installed).active = Some(digests.clone());
+        kept.save().unwrap();
+        digests
+    }
+}
+
+fn runs(wasm: &'static str) -> Result<Option<Bytes>, String> {
+    Ok(Some(wasm.into()))
+}
+
+#[test]
+fn an_installed_version_is_there_after_a_restart() {
+    let mut node = Node::new();
+    node.install("one");
+    node.settings.lookup.kind = "own".into();
+    assert_eq!(node.start(), runs("one"));
+}
+
+#[test]
+fn a_broken_or_missing_stored_file_is_an_error_that_names_it_and_the_fix() {
+    let mut node = Node::new();
+    let digests = node.install("one");
+    let stored = node.settings.node.data_dir.join("plugins");
+    let file = stored.join(format!("{}.wasm", digests.component));
+    fs::write(&file, "other").unwrap();
+    let error = node.start().unwrap_err();
+    assert!(error.contains("is broken") && error.contains("wanted.json"), "{error}");
+    fs::remove_file(&file).unwrap();
+    let error = node.start().unwrap_err();
+    assert!(error.contains("is missing") && error.contains(&digests.component), "{error}");
+    fs::write(stored.join("wanted.json"), "{").unwrap();
+    let error = node.start().unwrap_err();
+    assert!(error.contains("cannot be read") && error.contains("remove it"), "{error}");
+}
+
+#[test]
+fn an_installed_version_that_is_no_longer_trusted_stops_the_start() {
+    let mut node = Node::new();
+    node.install("one");
+    node.settings.plugins.unsigned = Some(Unsigned::Deny);
+    assert!(node.start().unwrap_err().contains("it is not signed"));
+}
+
+#[test]
+fn stored_files_that_nobody_wants_are_removed() {
+    let mut node = Node::new();
+    node.install("one");
+    node.install("two");
+    let files = fs::read_dir(node.settings.node.data_dir.join("plugins")).unwrap().count();
+    assert_eq!(files, 3, "the list, one component, the manifest of both");
+}
+
+#[test]
+fn a_file_that_was_signed_later_replaces_the_stored_one() {
+    let mut node = Node::new();
+    node.put("own", "one", MANIFEST);
+    assert_eq!(node.start(), runs("one"));
+    let key = trust::SigningKey::create(&node.file("key")).unwrap();
+    node.settings.plugins.trust_keys = vec![trust::TrustKey { key: key.public(), name: "team".into() }];
+    assert!(node.start().unwrap_err().starts_with("plugin F/own.wasm: it is not signed"));
+    let signature = trust::Signatures::sign(&key, &trust::Statement::of(b"one", MANIFEST.as_bytes()), None);
+    fs::write(node.file("own.sig"), signature.to_string()).unwrap();
+    assert_eq!(node.start(), runs("one"));
+    assert!(node.kept().get(&own()).unwrap().active.as_ref().unwrap().signature.is_some());
+}
+
+#[test]
+fn the_active_version_stays_until_its_file_is_gone() {
+    let node = Node::new();
+    node.put("a", "one", MANIFEST);
+    assert_eq!(node.start(), runs("one"));
+    node.remove("a.toml");
+    assert_eq!(node.start(), runs("one"), "its manifest is gone");
+    node.put("a", "two", MANIFEST);
+    assert_eq!(node.start(), runs("one"), "another version comes by a rollout");
+    node.put("a", "three", "[plugin");
+    assert_eq!(node.start(), runs("one"), "a half-copied update");
+    node.remove("a.wasm");
+    assert_eq!(node.start(), Ok(None));
+}
+
+#[test]
+fn selecting_writes_nothing() {
+    let node = Node::new();
+    node.put("own", "one", MANIFEST);
+    assert!(Selection::of(&node.settings).unwrap().take_new(&own()).is_some());
+    assert!(!node.settings.node.data_dir.exists());
+}
+
+#[test]
+fn unusable_files_are_passed_over_with_the_fix() {
+    let node = Node::new();
+    node.put("own", "one", MANIFEST);
+    assert_eq!(node.start(), runs("one"));
+    fs::write(node.file("a.wasm"), "").unwrap();
+    node.put("b", "", "[plugin]");
+    node.put("c", "", &MANIFEST.replace("own", "file"));
+    node.put("d", "other", MANIFEST);
+    let warnings = node.warnings();
+    assert_eq!(warnings[0], "plugins: F/a.wasm has no manifest; write F/a.toml");
+    assert!(warnings[1].starts_with("plugin F/b.toml: manifest: "), "{warnings:?}");
+    assert_eq!(
+        warnings[2..],
+        [
+            "plugin F/c.wasm: \"file\" is the name of a bundled plugin; rename it, or set plugins.replace-bundled = true",
+            "plugins: F/own.wasm and F/d.wasm are both called \"own\"; rename one"
+        ]
+    );
+    assert_eq!(node.start(), runs("one"));
+}
+
+#[test]
+fn an_unsigned_file_stops_only_the_start_that_sees_it_first() {
+    let mut node = Node::new();
+    node.settings.plugins.unsigned = Some(Unsigned::Deny);
+    node.put("own", "one", MANIFEST);
+    assert!(node.start().unwrap_err().contains("it is not signed"));
+    node.refuse("own.wasm");
+    // A running node leaves these alone before it looks at signatures.
+    node.put("copy", "other", MANIFEST);
+    node.put("taken", "other", &MANIFEST.replace("own", "file"));
+    assert_eq!((node.start(), node.start()), (Ok(None), Ok(None)));
+    node.remove("copy.wasm");
+    node.settings.plugins.unsigned = Some(Unsigned::Warn);
+    node.put("own", "two", MANIFEST);
+    assert_eq!(node.start(), runs("two"));
+}
+
+#[test]
+fn a_refused_file_is_judged_again_when_the_settings_name_its_plugin() {
+    let filter = "[[filter]]\nplugin = \"own\"\n";
+    for (kind, setting, text) in [
+        ("member-lookup", "lookup.type", "[lookup]\ntype = \"own\"\n"),
+        ("push-filter", "filter.plugin", filter),
+    ] {
+        let mut node = Node::new();
+        node.put("a", "one", &MANIFEST.replace("member-lookup", kind));
+        node.refuse("a.wasm");
+        assert_eq!(node.start(), Ok(None));
+        assert!(node.warnings()[0].starts_with("plugin F/a.wasm: this version was given up"));
+
+        fs::write(node.file("muster.toml"), text).unwrap();
+        let named = Settings::load(&node.file("muster.toml")).unwrap();
+        (node.settings.lookup, node.settings.filters) = (named.lookup, named.filters);
+        node.settings.plugins.unsigned = Some(Unsigned::Deny);
+        let error = node.start().unwrap_err();
+        let wanted =
+            format!("{setting}: the file of \"own\" cannot be used: plugin F/a.wasm: it is not signed");
+        assert!(error.starts_with(&wanted), "{error}");
+        node.settings.plugins.unsigned = None;
+        assert_eq!(node.start(), runs("one"));
+    }
+}
+
+#[test]
+fn a_named_plugin_without_a_manifest_is_an_error_that_names_the_file() {
+    let mut node = Node::new();
+    node.settings.lookup.kind = "own".into();
+    fs::write(node.file("own.wasm"), "one").unwrap();
+    assert!(node.start().unwrap_err().ends_with("F/own.wasm has no manifest; write F/own.toml"));
+}
+
+#[test]
+fn a_file_replaces_a_bundled_plugin_if_the_settings_allow_it() {
+    let mut node = Node::new();
+    node.put("a", "mine", &MANIFEST.replace("own", "dns"));
+    node.settings.plugins.replace_bundled = true;
+    let all = Selection::of(&node.settings).unwrap().components;
+    assert!(all.iter().any(|one| one.manifest.plugin.name == "dns" && one.wasm == "mine"));
+    assert_eq!(all.len(), plugins::bundled().unwrap().len());
+}
+
+#[test]
+fn a_missing_directory_is_named() {
+    let node = Node::new();
+    fs::remove_dir(node.file("")).unwrap();
+    assert!(node.start().unwrap_err().starts_with("plugins: cannot read F: "));
+}
+
+#[test]
+fn the_file_of_the_member_list_is_granted_by_naming_it() {
+    let mut node = Node::new();
+    node.settings.lookup.settings.insert("file".into(), "members.txt".into());
+    let all = Selection::of(&node.settings).unwrap().components;
+    let file = all.iter().find(|one| one.manifest.plugin.name == "file").unwrap();
+    assert!(file.manifest.grants.files.contains(&"members.txt".to_owned()));
+}
