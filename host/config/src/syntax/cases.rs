@@ -99,7 +99,7 @@ pub(super) const UNREADABLE: &[(&str, &str, usize, &str)] = &[
         1,
         "nesting",
     ),
-    ("json", "{\n  \"a\": 1,\n}", 3, ""),
+    ("json", "{\n  \"a\": 1,\n}", 3, "trailing comma"),
     ("json", "{\n  \"port\": ${PORT:80}\n}", 2, "placeholder needs quotes"),
     ("json", "{\n  # no comment\n  \"a\": 1\n}", 2, ""),
     ("json", "{/* one\n two */ 'a': 1}", 2, ""),

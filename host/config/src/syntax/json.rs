@@ -15,7 +15,11 @@ pub(super) fn check(text: &str) -> Parsed {
 
     let lines_before = json.split_inclusive(|byte| *byte == b'\n').take(error.line().saturating_sub(1));
     let offset = (lines_before.map(<[u8]>::len).sum::<usize>() + error.column()).saturating_sub(1);
-    if json.get(offset..).is_some_and(|rest| rest.starts_with(b"${")) {
+    let (before, rest) = json.split_at(offset.min(json.len()));
+    if matches!(rest, [b'}' | b']', ..]) && before.trim_ascii_end().ends_with(b",") && !error.is_eof() {
+        return fail(offset, "trailing comma before this bracket");
+    }
+    if rest.starts_with(b"${") {
         return fail(offset, "a placeholder needs quotes, because clients parse before they resolve it");
     }
     let message = error.to_string();
