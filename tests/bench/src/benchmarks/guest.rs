@@ -1,5 +1,6 @@
 //! A node whose persistent instances are checked by a test plugin named `guest`.
 
+use crate::check_target::ADDRESSES;
 use crate::context::Context;
 use crate::http1::fetch;
 use crate::load::{Load, Protocol};
@@ -33,6 +34,7 @@ shadow-runs = 50
 shadow-time = "0s"
 canary-runs = 20
 canary-time = "0s"
+patience = "2s"
 probation = "100ms"
 slack = "60s"
 "#;
@@ -121,9 +123,11 @@ pub(super) fn name(service: usize) -> String {
     format!("checked-{service}")
 }
 
-/// Returns the query that identifies an instance. The instances of the first service are at 127.0.0.1.
+/// Returns the query that identifies an instance.
+///
+/// Instances are spread over the addresses of the check target, because a canary selects a share of the addresses.
 pub(super) fn instance(service: usize, index: usize) -> String {
-    format!("serviceName={}&ip={}&port={}", name(service), address(service), index + 1)
+    format!("serviceName={}&ip={}&port={}", name(service), address(index % usize::from(ADDRESSES)), index + 1)
 }
 
 /// A histogram of how late checks started: upper bounds in seconds, and cumulative counts.

@@ -2,11 +2,11 @@
 //! become unhealthy.
 
 use super::guest::{self, GuestNode};
+use crate::check_target::{self, Protocol};
 use crate::context::Context;
 use crate::grpc::{Client, payload};
 use crate::report::{Series, grouped};
 use anyhow::Context as _;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -15,14 +15,12 @@ const VERSIONS: [&str; 2] = ["connects", "counts_calls"];
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let (targets, rollouts) = context.size((10_000, 100), (200, 2));
-    // Fills the plugin cache. A running node compiles at low priority, which can take minutes on a busy machine.
+    // Fills the plugin cache. A running node compiles at low priority, which is slow on a busy machine.
     drop(GuestNode::start(context, VERSIONS[1])?);
     let node = GuestNode::start(context, VERSIONS[0])?;
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let port = listener.local_addr()?.port();
     // These tasks only end with an error.
     let mut background = JoinSet::new();
-    background.spawn(accept(listener));
+    let port = check_target::listen(Protocol::Tcp, &mut background).await?.port();
     node.register(1, targets, port).await?;
     background.spawn(watch_health(Client::connect(node.server.grpc).await?));
 
@@ -45,12 +43,6 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let name = |what| format!("{rollouts} rollouts with {} targets: {what}", grouped(targets));
     context.report.compare(&name("time for one"), &Series::new(times, "ms"), &[])?;
     context.report.add(&name("checks started within 100 ms"), lateness.percent_on_time(), "%")
-}
-
-async fn accept(listener: TcpListener) -> anyhow::Result<()> {
-    loop {
-        listener.accept().await?;
-    }
 }
 
 async fn watch_health(mut client: Client) -> anyhow::Result<()> {

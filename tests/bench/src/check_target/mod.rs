@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 /// The target listens on 127.0.0.1 and the following addresses, one for each check in flight.
-const ADDRESSES: u8 = 64;
+pub(crate) const ADDRESSES: u8 = 64;
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 #[value(rename_all = "UPPER")]
@@ -63,13 +63,8 @@ pub(crate) fn addresses(port: u16) -> impl Iterator<Item = SocketAddr> {
 /// which a target on another machine does not cost.
 pub(crate) fn serve(protocol: Protocol) -> anyhow::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let first = TcpListener::bind("127.0.0.1:0").await?;
-        let address = first.local_addr()?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(accept(first, protocol));
-        for address in addresses(address.port()).skip(1) {
-            tasks.spawn(accept(TcpListener::bind(address).await?, protocol));
-        }
+        let address = listen(protocol, &mut tasks).await?;
         tasks.spawn(async {
             loop {
                 tokio::task::yield_now().await;
@@ -81,6 +76,20 @@ pub(crate) fn serve(protocol: Protocol) -> anyhow::Result<()> {
             () = stdin_closed() => Ok(()),
         }
     })
+}
+
+/// Serves all addresses on a free port, in `tasks`, and returns the first address.
+pub(crate) async fn listen(
+    protocol: Protocol,
+    tasks: &mut JoinSet<anyhow::Result<()>>,
+) -> anyhow::Result<SocketAddr> {
+    let first = TcpListener::bind("127.0.0.1:0").await?;
+    let address = first.local_addr()?;
+    tasks.spawn(accept(first, protocol));
+    for address in addresses(address.port()).skip(1) {
+        tasks.spawn(accept(TcpListener::bind(address).await?, protocol));
+    }
+    Ok(address)
 }
 
 async fn accept(listener: TcpListener, protocol: Protocol) -> anyhow::Result<()> {
