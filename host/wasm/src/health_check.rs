@@ -27,7 +27,6 @@ use crate::{
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, Outcome, SettingProblem, Settings, Target, Verdict};
 use std::{sync::Arc, time::Duration};
-use tokio::time::Instant;
 use wasmtime::Store;
 
 /// Bytes of a verdict's code, of its message and of a fact's key or value.
@@ -96,28 +95,6 @@ impl HealthCheck {
                 took: Duration::ZERO,
                 trace: Vec::new(),
             })
-        })
-    }
-
-    /// Makes an instance and takes it apart again, `count` times: the time that each of both took. For benchmarks, on
-    /// the guests' threads.
-    ///
-    /// # Errors
-    /// [`PluginError`]: there is no room, or the plugin broke.
-    #[doc(hidden)]
-    pub fn births_here(&self, count: u32) -> BoxFuture<'_, Result<[Duration; 2], PluginError>> {
-        Box::pin(async move {
-            let plugin = self.of.current();
-            let (mut making, mut ending) = (Duration::ZERO, Duration::ZERO);
-            for _ in 0..count {
-                let began = Instant::now();
-                let guest = call::born(&plugin).await?;
-                let made = Instant::now();
-                drop(guest);
-                making += made - began;
-                ending += made.elapsed();
-            }
-            Ok([making / count.max(1), ending / count.max(1)])
         })
     }
 
