@@ -85,6 +85,7 @@ pub(crate) fn grouped(count: usize) -> String {
 /// Formats a measurement with at most three significant digits.
 fn number(value: f64) -> String {
     match value {
+        ..0.0 => format!("-{}", number(-value)),
         ..0.1 => format!("{value:.3}"),
         ..10.0 => format!("{value:.2}"),
         ..100.0 => format!("{value:.1}"),
@@ -123,7 +124,7 @@ mod tests {
 
     #[test]
     fn numbers_are_rounded_and_grouped() {
-        let formatted = [0.0712, 3.456, 45.67, 459.4, 1_004_999.0].map(number);
-        assert_eq!(formatted, ["0.071", "3.46", "45.7", "459", "1,000,000"]);
+        let formatted = [-61.44, 0.0712, 3.456, 45.67, 459.4, 1_004_999.0].map(number);
+        assert_eq!(formatted, ["-61.4", "0.071", "3.46", "45.7", "459", "1,000,000"]);
     }
 }

@@ -88,15 +88,16 @@ async fn heartbeats(servers: &[Server], instances: usize) -> anyhow::Result<Work
     })
 }
 
-/// Every instance alternates between two weights, so that each registration is a change.
+/// Every instance alternates between two weights, so that each registration is a change. Neither is 1, which
+/// r-nacos takes as "unchanged".
 async fn registrations(servers: &[Server], instances: usize) -> anyhow::Result<Workload> {
     let service = |index| format!("orders-{}", index / INSTANCES_PER_SERVICE);
     let with_weight =
         |weight| (0..instances).map(move |i| requests::register(&service(i), i, weight, METADATA));
-    register(servers, with_weight(2).collect()).await?;
+    register(servers, with_weight(3).collect()).await?;
     Ok(Workload {
         name: "HTTP registration".into(),
-        requests: with_weight(1).chain(with_weight(2)).collect(),
+        requests: with_weight(2).chain(with_weight(3)).collect(),
         expected: "ok",
         bare_response: None,
     })

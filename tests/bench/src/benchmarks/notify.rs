@@ -56,7 +56,8 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
 struct Audience<'a> {
     server: &'a Server,
     topic: Topic,
-    clients: Vec<Client>,
+    /// Clients wait for the next change at all times, so that they respond to the server's liveness checks.
+    waiting: JoinSet<anyhow::Result<(Client, Instant)>>,
     changes: usize,
 }
 
@@ -72,48 +73,52 @@ impl<'a> Audience<'a> {
             }
             Topic::Configuration => payload::listen(NAME),
         };
-        let mut clients = Vec::new();
+        let mut waiting = JoinSet::new();
         for _ in 0..count {
             let mut client = Client::connect(server.grpc).await?;
             client.call(&watch).await?;
-            clients.push(client);
+            waiting.spawn(notified(client, topic, marker(1)));
         }
-        Ok(Self { server, topic, clients, changes: 0 })
+        Ok(Self { server, topic, waiting, changes: 0 })
     }
 
     /// Makes one change and returns the milliseconds from before its request until the last notification.
     async fn change(&mut self) -> anyhow::Result<f64> {
         self.changes += 1;
-        let (topic, marker) = (self.topic, format!("change-{:05}", self.changes));
+        let (topic, next_marker, marker) = (self.topic, marker(self.changes + 1), marker(self.changes));
         let (request, pause) = match topic {
             // Longer than the node's push delay, within which it would hold a change back to batch it.
             Topic::Service => (requests::register(NAME, 0, 1, &lasting_metadata(&marker)), 600),
             Topic::Configuration => (requests::publish(NAME, &format!("{marker:x<256}")), 20),
         };
-        let mut waiting: JoinSet<_> =
-            self.clients.drain(..).map(|client| notified(client, topic, marker.clone())).collect();
         sleep(Duration::from_millis(pause)).await;
         let mut publisher = http1::Connection::open(self.server.http).await?;
         let start = Instant::now();
         publisher.send(&request, 0).await?;
-        let mut last = start;
-        while let Some(result) = waiting.join_next().await {
+        let (mut last, mut clients) = (start, Vec::new());
+        while let Some(result) = self.waiting.join_next().await {
             let (client, time) = result??;
             anyhow::ensure!(time >= start, "a client was notified before the change");
             last = last.max(time);
-            self.clients.push(client);
+            clients.push(client);
         }
         // Only now, so that the clients do not delay each other's timestamps.
-        for client in &mut self.clients {
+        for mut client in clients {
             if topic == Topic::Configuration {
                 let response = client.call(&payload::read_config(NAME)).await?;
                 let is_new = memchr::memmem::find(&response, marker.as_bytes()).is_some();
                 anyhow::ensure!(is_new, "a notified listener read old content");
             }
             client.acknowledge().await?;
+            self.waiting.spawn(notified(client, topic, next_marker.clone()));
         }
         Ok((last - start).as_secs_f64() * 1e3)
     }
+}
+
+/// Returns the text that identifies a change in the content or the metadata.
+fn marker(change: usize) -> String {
+    format!("change-{change:05}")
 }
 
 async fn notified(mut client: Client, topic: Topic, marker: String) -> anyhow::Result<(Client, Instant)> {
