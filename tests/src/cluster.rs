@@ -4,11 +4,15 @@ use crate::config::Config;
 use crate::node::Node;
 use crate::ports::free_port;
 use crate::proxy::Proxy;
+use crate::wait::{eventually, hold};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::time::Duration;
 use tempfile::TempDir;
 
 const SECRET: &str = "Marked-Secret of the members";
+/// Time for a group to be founded or joined on a busy machine.
+const READY_MOST: Duration = Duration::from_secs(60);
 
 /// A cluster. Node `i` reaches node `j` through a proxy of its own.
 #[derive(Debug)]
@@ -88,6 +92,7 @@ impl Cluster {
     #[track_caller]
     fn started(mut self, count: usize) -> Self {
         self.grow(count);
+        self.all_ready();
         self
     }
 
@@ -99,6 +104,20 @@ impl Cluster {
     pub fn grow(&mut self, count: usize) {
         self.put_lists(&(0..count).collect::<Vec<_>>());
         self.start_first(count);
+    }
+
+    /// Waits until every running node has the durable data of the group.
+    ///
+    /// # Panics
+    /// When one does not get them in time.
+    #[track_caller]
+    pub fn all_ready(&self) {
+        for node in self.all() {
+            eventually(READY_MOST, || {
+                let reply = node.get("/nacos/v1/console/health/readiness");
+                hold(reply.status == 200, || format!("{}: {}", node.addr, reply.body))
+            });
+        }
     }
 
     /// Starts `fresh` and puts it into every list in the place of `gone`, which does not run any more.

@@ -9,7 +9,7 @@ use muster_core::access::{Account, Anybody, Right, Rights, Who};
 use muster_core::audit::By;
 use muster_protocols::access::{Credentials, Denied, Guard};
 use muster_protocols::http::{Answer, Recorder};
-use muster_raft::Behalf;
+use muster_raft::{Behalf, NotLoaded};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -21,7 +21,9 @@ impl Access {
     pub fn is_open(&self) -> bool {
         let own = &*self.0;
         // A group of which nothing is known yet is about to be founded, or was by an earlier release.
-        let asks = own.known.policy().map_or_else(|| own.store.is_founder(), |policy| policy.login);
+        // A member that is receiving the data of its group does not know yet whether there are administrators.
+        let unknown = || own.store.is_founder() || own.store.check_loaded() == Err(NotLoaded::Receiving);
+        let asks = own.known.policy().map_or_else(unknown, |policy| policy.login);
         !own.known.is_administrated() && (own.options.open_administration || !asks)
     }
 

@@ -75,6 +75,9 @@ impl Fact {
 pub struct NodeStatus {
     computed: AtomicU8,
     reason: ArcSwapOption<String>,
+    /// the durable data are complete and intact, though perhaps not the newest; without this the front ends refuse every request
+    /// that needs them
+    pub data_loaded: Fact,
     /// the durable data have been up to date once since this start
     pub data_current: Fact,
     /// durable writes are possible now
@@ -113,6 +116,12 @@ impl NodeStatus {
         self.data_current.failure().map(|why| format!("{UNREADY}: {why}"))
     }
 
+    /// The error for a request that needs durable data; none while they are loaded.
+    pub fn not_loaded(&self) -> Option<String> {
+        let why = self.data_loaded.failure()?;
+        Some(format!("the durable data of this node are not loaded: {why}. Ask another member"))
+    }
+
     /// All of it for operators: each fact as `{"ok":BOOL,"reason":TEXT}`.
     pub fn shown(&self) -> Value {
         let fact = |failure: Option<&str>| json!({"ok": failure.is_none(), "reason": failure});
@@ -122,6 +131,7 @@ impl NodeStatus {
         json!({
             "status": self.computed().word(),
             "ready": fact(unready),
+            "dataLoaded": of(&self.data_loaded),
             "dataCurrent": of(&self.data_current),
             "writesPossible": of(&self.writes_possible),
         })

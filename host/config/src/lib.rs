@@ -30,7 +30,7 @@ use muster_core::config::{
     Pattern, Quota, Reader, Scope, Search, SyntaxCheck, SyntaxRules, Unfit, Version, check,
 };
 use muster_core::persist::{Command, Reply, Row, RowKey};
-use muster_raft::{GetError, PastPage, ProposeError, Store};
+use muster_raft::{GetError, PastPage, ProposeError, Standing, Store};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -104,6 +104,11 @@ pub enum ReadError {
     /// it changes faster than it can be read
     #[error("requested file is being modified, please try later.")]
     Busy,
+    /// this node does not have it, but may have missed its publication
+    #[error(
+        "the durable data of this node are not up to date, so this configuration may exist: ask another member"
+    )]
+    NotCurrent,
 }
 
 /// Who publishes, as far as that is known.
@@ -247,7 +252,13 @@ impl Configs {
         key: &ConfigKey,
         choose: impl Fn(&Config) -> Option<(String, Md5)>,
     ) -> Option<Option<Found>> {
-        self.look(key, &choose).ok()
+        self.look(key, &choose).ok().filter(|found| found.is_some() || self.is_current())
+    }
+
+    /// Whether this node has caught up with its group since it started. Until then it serves what it has, and reports nothing
+    /// as missing.
+    fn is_current(&self) -> bool {
+        *self.store.standing().borrow() == Standing::Current
     }
 
     /// What `reader` sees of `key`.
@@ -287,6 +298,7 @@ impl Configs {
     ) -> Result<Option<Found>, ReadError> {
         for _ in 0..TRIES {
             let (config, gray) = match self.look(key, &choose) {
+                Ok(None) if !self.is_current() => return Err(ReadError::NotCurrent),
                 Ok(found) => return Ok(found),
                 Err(stored) => stored,
             };

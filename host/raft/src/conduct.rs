@@ -49,6 +49,8 @@ pub(crate) struct Conduct {
     refused: watch::Sender<Option<Refusal>>,
     /// it knows by now whether others refuse it
     introduced: AtomicBool,
+    /// the rows have been complete at some time, in this process or an earlier one
+    loaded: AtomicBool,
     short: AtomicBool,
     /// short of room, and nobody can lead in this one's place
     stuck: AtomicBool,
@@ -68,6 +70,7 @@ impl Conduct {
             candidacy: Mutex::default(),
             refused: watch::Sender::new(None),
             introduced: AtomicBool::new(introduced),
+            loaded: AtomicBool::new(false),
             short: AtomicBool::new(false),
             stuck: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
@@ -153,6 +156,14 @@ impl Conduct {
 
     pub(crate) fn takes_part(&self) -> bool {
         self.introduced.load(Ordering::Acquire) && self.refused.borrow().is_none()
+    }
+
+    pub(crate) fn set_loaded(&self) {
+        self.loaded.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.loaded.load(Ordering::Acquire)
     }
 
     pub(crate) fn leaves(&self, leaving: bool) {

@@ -123,4 +123,4 @@ pub use options::RaftOptions;
 pub use quarantine::{QuarantineError, Quarantined};
 pub use read::{GetError, PastPage};
 pub use records::Member;
-pub use store::{MeasureError, Progress, RaftStatus, Role, Standing, Store};
+pub use store::{MeasureError, NotLoaded, Progress, RaftStatus, Role, Standing, Store};

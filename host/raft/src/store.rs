@@ -1,9 +1,11 @@
 //! The handle: opening, writing, asking how it is, closing.
 
+mod loaded;
 mod standing;
 mod status;
 mod supervisor;
 
+pub use loaded::NotLoaded;
 pub use standing::Standing;
 pub use status::{MeasureError, Progress, RaftStatus, Role};
 
@@ -124,9 +126,13 @@ impl Store {
                 standing: watch::Sender::new(Standing::Outside),
                 keepers: Mutex::default(),
             }));
-            if store.0.parts.options.bootstrap
-                && let Err(error) = store.take_office().await
-            {
+            let started = async {
+                if store.0.parts.options.bootstrap {
+                    store.take_office().await?;
+                }
+                Ok::<_, OpenError>(store.detect_loaded().await?)
+            };
+            if let Err(error) = started.await {
                 // the error that matters is the first one
                 let _ = store.shutdown().await;
                 return Err(error);

@@ -4,3 +4,4 @@ mod http;
 pub mod node;
 mod overview;
 pub mod rights;
+mod without_data;

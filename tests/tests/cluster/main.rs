@@ -8,6 +8,7 @@ mod configs;
 mod durable;
 mod ephemeral;
 mod linear;
+mod loading;
 mod lookup;
 mod members;
 mod names;

@@ -295,6 +295,10 @@ impl From<ReadError> for Refusal {
         Self::Own(match error {
             ReadError::Get(error) => Failure::fixed(codes::FAIL, incident(&error)),
             ReadError::Busy => invalid(error.to_string()),
+            // After this code SDKs connect to another member.
+            ReadError::NotCurrent => {
+                return Self::Error(Failure::fixed(codes::UNREGISTERED, error.to_string()));
+            }
         })
     }
 }

@@ -127,6 +127,7 @@ impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Get(error) => Self::internal(&error),
+            ReadError::NotCurrent => Self::unavailable(&error),
             ReadError::Busy => Self::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, error.to_string()),
         }
     }

@@ -136,6 +136,11 @@ impl Connection {
         self.setup.get()
     }
 
+    /// Whether the client uses this connection for configurations. SDKs open another one for naming.
+    pub(super) fn is_config_client(&self) -> bool {
+        self.setup().is_some_and(|setup| setup.module == "config")
+    }
+
     /// Takes the setup; a second one changes nothing (N218). Answers whether it was the first.
     pub(super) fn register(&self, setup: Setup) -> bool {
         self.setup.set(setup).is_ok()

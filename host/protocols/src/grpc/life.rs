@@ -33,12 +33,15 @@ impl Server {
                 () = tokio::time::sleep(LOOK) => {}
                 () = stop.cancelled() => return Ok(()),
             }
-            let now = self.clock.now();
+            let (now, is_loaded) = (self.clock.now(), self.status.data_loaded.failure().is_none());
             for connection in self.connections.all() {
                 for sent in connection.overdue(now, ANSWER_PATIENCE) {
                     sent.question.not_taken(&connection).await;
                 }
-                if let Some(why) = hopeless(&connection, now) {
+                // Its listeners would hear nothing here, and not every SDK leaves after an error.
+                let is_unserved = !is_loaded && connection.is_config_client();
+                let unserved = is_unserved.then_some("the durable data of this node are not loaded");
+                if let Some(why) = unserved.or_else(|| hopeless(&connection, now)) {
                     tracing::info!(connection = &*connection.id, why, "connection closed");
                     connection.close.cancel();
                 } else if connection.setup().is_some() && connection.idle(now) >= SILENCE {

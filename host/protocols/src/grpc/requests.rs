@@ -110,12 +110,27 @@ async fn checked_and_handled(
         return Ok(Payload::json("ServerCheckResponse", &Reply::of(check)).into());
     };
     connection.seen(server.clock.now());
+    if let Some(refusal) = row.needs_data.then(|| not_loaded(server, connection)).flatten() {
+        return Err(refusal);
+    }
     pace::take(&row.paces, || connection.remote.ip())?;
-    let who = who(&**guard, row.right, connection, request).await?;
+    let who = who(&**guard, row.right, connection, request).await;
+    // Users and keys are durable data: until they are loaded, a caller who is not recognised may well exist.
+    let who = who.map_err(|denied| not_loaded(server, connection).unwrap_or_else(|| denied.into()))?;
     if let Some(account) = &who.account {
         connection.asked_by(account, guard);
     }
     row.run(connection, request, who).await
+}
+
+/// The refusal of a request that needs durable data; none while they are loaded.
+///
+/// After most errors SDKs stay with a member that passes their health check; after [`codes::UNREGISTERED`] they connect to the
+/// next one. A naming client is not sent away, because its ephemeral instances live as long as its connection.
+fn not_loaded(server: &Server, connection: &Connection) -> Option<Refusal> {
+    let why = server.status.not_loaded()?;
+    let code = if connection.is_config_client() { codes::UNREGISTERED } else { codes::FAIL };
+    Some(Refusal::Error(Failure::fixed(code, why)))
 }
 
 /// Who asks: each request says it anew. Source: Nacos `GrpcIdentityContextBuilder`.

@@ -125,6 +125,8 @@ pub(super) struct Row {
     pub(super) answer: &'static str,
     /// what whoever asks has to be allowed
     pub(super) right: Right,
+    /// whether it is refused until the durable data are loaded; see [`Table::serve_without_data`]
+    pub(super) needs_data: bool,
     /// how often one address may ask it
     pub(super) paces: Box<[Arc<Pace>]>,
     handler: Box<dyn Answers>,
@@ -174,6 +176,13 @@ impl Table {
     /// Requests that work on `state` and need a right to `thing`.
     pub fn of<S>(&mut self, state: &Arc<S>, thing: Thing) -> Rows<'_, S> {
         Rows { table: self, state: state.clone(), thing }
+    }
+
+    /// Exempts these types of request from the refusal of all requests while the durable data are not loaded.
+    pub fn serve_without_data(&mut self, names: &[&str]) {
+        for row in &mut self.rows {
+            row.needs_data = !names.contains(&row.name);
+        }
     }
 
     /// The same table, whose requests are answered no more often than that.
@@ -250,6 +259,7 @@ impl<S: Send + Sync + 'static> Rows<'_, S> {
             name,
             answer,
             right,
+            needs_data: true,
             paces: Box::default(),
             handler,
             tally: Tally::default(),

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use http::header::RETRY_AFTER;
 use http::request::Parts;
 use http::{Request, StatusCode};
+use muster_base::status::NodeStatus;
 use muster_core::access::Who;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -65,6 +66,8 @@ pub struct Front {
     pub bodies: Bodies,
     /// the routes
     pub router: Router,
+    /// whether the durable data are loaded, which most of them need
+    pub status: Arc<NodeStatus>,
     /// what stands before them
     pub gates: Vec<Arc<dyn Gate>>,
     /// who may ask them
@@ -177,7 +180,22 @@ impl Front {
         let Heard { route, head, .. } = heard;
         let gone = || self.settings.compatibility.refusal(&route.family);
         let too_often = |denied: Denied| refuse(head, &route.family, &denied.into());
-        gone().or_else(|| pace::take(&route.paces, || self.origin(heard)).err().map(too_often))
+        let not_loaded = || {
+            let error = route.needs_data.then(|| self.not_loaded()).flatten()?;
+            Some(refuse(head, &route.family, &error))
+        };
+        gone()
+            .or_else(not_loaded)
+            .or_else(|| pace::take(&route.paces, || self.origin(heard)).err().map(too_often))
+    }
+
+    fn not_loaded(&self) -> Option<ApiError> {
+        self.status.not_loaded().map(|why| ApiError::unavailable(&why))
+    }
+
+    /// Users and keys are durable data: until they are loaded, a caller who is not recognised may well exist.
+    fn denial(&self, denied: Denied) -> ApiError {
+        self.not_loaded().unwrap_or_else(|| denied.into())
     }
 
     /// The answer to a request without a body, where neither its handler nor a password has to be waited for.
@@ -210,7 +228,7 @@ impl Front {
         }
         let is_here = || is_local(heard.head, heard.peer);
         let known = access::known(&*self.guard, heard.route.right, &credentials, is_here)?;
-        Some(known.map_err(ApiError::from))
+        Some(known.map_err(|denied| self.denial(denied)))
     }
 
     /// The same where a password has to be verified.
@@ -218,7 +236,8 @@ impl Front {
         let (presented, from) = (Presented::of(&heard.head.headers), || self.origin(heard));
         let credentials = presented.credentials((heard.head, sent.0, sent.1), from);
         let is_here = || is_local(heard.head, heard.peer);
-        Ok(access::admit(&*self.guard, heard.route.right, credentials, is_here).await?)
+        let admitted = access::admit(&*self.guard, heard.route.right, credentials, is_here).await;
+        admitted.map_err(|denied| self.denial(denied))
     }
 
     fn origin(&self, Heard { peer, head, .. }: Heard<'_>) -> IpAddr {

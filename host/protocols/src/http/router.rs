@@ -222,6 +222,8 @@ pub(super) struct Route {
     pub right: Right,
     /// whether people ask it, so that what it changes is recorded; what clients do all day is not
     pub recorded: bool,
+    /// whether it is refused until the durable data are loaded; see [`Table::serve_without_data`]
+    pub needs_data: bool,
     /// what it shares with others
     pub family: Family,
     /// what answers
@@ -240,6 +242,14 @@ impl Table {
     /// Routes that work on `state` and need a right to `thing`.
     pub fn of<S>(&mut self, state: &Arc<S>, thing: Thing) -> Routes<'_, S> {
         Routes { table: self, state: state.clone(), thing }
+    }
+
+    /// Exempts the routes that `is_exempt` selects, by method, path and right, from the refusal of all requests while the durable
+    /// data are not loaded.
+    pub fn serve_without_data(&mut self, is_exempt: impl Fn(&str, &str, Right) -> bool) {
+        for route in &mut self.0 {
+            route.needs_data = !is_exempt(route.methods.word(), &route.path, route.right);
+        }
     }
 
     /// The finished table, whose routes are asked no more often than that.
@@ -302,6 +312,7 @@ impl<S: Send + Sync + 'static> Routes<'_, S> {
             methods,
             right,
             recorded,
+            needs_data: true,
             family,
             handler,
             paces: Box::default(),

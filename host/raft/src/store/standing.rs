@@ -113,6 +113,7 @@ impl Store {
         let found = if self.group().is_none() {
             Standing::Outside
         } else if votes && self.0.fault.load().is_none() && self.read_barrier().await.is_ok() {
+            self.0.parts.conduct.set_loaded();
             Standing::Current
         } else {
             Standing::Joining

@@ -16,6 +16,7 @@ pub(crate) use metrics::{Numbers, PATH as METRICS};
 pub(crate) use status::Cluster;
 pub(crate) use unavailable::otherwise;
 
+use crate::without_data;
 use muster_access::Access;
 use muster_config::http::Centre;
 use muster_core::access::Thing;
@@ -60,5 +61,6 @@ pub(crate) fn router(rooms: &Rooms, paces: &Paces) -> Router {
     status::routes(&mut table.of(&rooms.cluster, Thing::Members));
     backup::routes(&mut table.of(&rooms.backup, Thing::Backups));
     metrics::routes(&mut table.of(&rooms.numbers, Thing::Node));
+    table.serve_without_data(without_data::has_route);
     table.build(paces)
 }

@@ -13,9 +13,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(super) fn tell(tasks: &Tasks, store: Store, status: Arc<NodeStatus>) {
     say(&store, &status);
     tasks.spawn("durable data", |stop| async move {
+        let mut standing = store.standing();
         loop {
             tokio::select! {
                 () = sleep(LOOK_EVERY) => say(&store, &status),
+                Ok(()) = standing.changed() => say(&store, &status),
                 () = stop.cancelled() => return Ok(()),
             }
         }
@@ -24,7 +26,14 @@ pub(super) fn tell(tasks: &Tasks, store: Store, status: Arc<NodeStatus>) {
 
 /// Says what is so now.
 pub(super) fn say(store: &Store, status: &NodeStatus) {
-    match behind(&store.standing().borrow()) {
+    // In this order: data that are current are loaded.
+    let behind = behind(&store.standing().borrow());
+    let unloaded = store.check_loaded().err().map(|error| error.to_string());
+    match &unloaded {
+        None => status.data_loaded.holds(),
+        Some(why) => status.data_loaded.fails(why),
+    }
+    match behind.or(unloaded) {
         None => status.data_current.holds(),
         Some(why) => status.data_current.fails(why),
     }

@@ -21,6 +21,7 @@ pub(super) fn front(node: &Common<'_>, registry: &Registry, configs: &Configs, o
         bodies: Bodies::within(settings.limits),
         settings,
         router: http::router(&rooms, &node.paces),
+        status: node.status.clone(),
         gates: vec![Arc::new(traffic)],
         guard: Arc::new(node.access.clone()),
         otherwise: http::otherwise,

@@ -207,6 +207,7 @@ fn serve_grpc(server: &Server, services: &Arc<grpc::Services>, configs: &Configs
     let mut table = Table::new();
     services.requests(&mut table);
     listeners.requests(&mut table);
+    table.serve_without_data(crate::without_data::REQUESTS);
     node.access.tell_of(table.declared());
     server.serving(
         table.paced(&node.paces),

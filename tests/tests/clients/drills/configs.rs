@@ -80,6 +80,9 @@ impl Configs {
     fn next(&self, at: usize, node: &Http) -> Option<String> {
         let id = &self.ids[at];
         let found = node.try_send(&Request::new("GET", format!("{PATH}?dataId={id}&group=G"))).ok()?;
+        if found.status == 503 {
+            return None;
+        }
         if found.status == 200 && found.body == END {
             return Some(found.body);
         }

@@ -6,6 +6,7 @@ mod configs;
 mod folders;
 mod lines;
 mod load;
+mod new_disk;
 mod upgrade;
 
 use crate::changes::follow;

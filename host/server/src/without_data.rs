@@ -1,0 +1,60 @@
+//! The requests that a member serves before its durable data are loaded.
+//!
+//! The front ends refuse every other request until then, so that a member with a new disk or with corrupt data never reports that
+//! something does not exist. A new route or gRPC request is refused, too, unless it is added here.
+
+use muster_core::access::{Right, Thing};
+
+/// Health, monitoring, and what the command line needs in order to sign its requests.
+const ABOUT_THE_NODE: &[&str] = &[
+    "GET /actuator/health",
+    "GET /actuator/health/liveness",
+    "GET /actuator/health/readiness",
+    "GET /actuator/prometheus",
+    "GET /metrics",
+    "GET /v1/console/health/liveness",
+    "GET /v1/console/health/readiness",
+    "GET /v1/console/server/state",
+    "GET /v1/cs/health",
+    "ANY /v1/ns/health/server",
+    "GET /v1/ns/operator/metrics",
+    "GET /v1/ns/operator/server/status",
+    "GET /v1/ns/operator/servers",
+    "GET /v3/admin/core/state",
+    "GET /v3/admin/core/state/liveness",
+    "GET /v3/admin/core/state/readiness",
+    "GET /v3/admin/muster/access/file",
+    "GET /v3/admin/muster/access/rights",
+];
+
+/// Ephemeral instances need no quorum. A persistent one is written by the leader, and a list that may depend on durable data is
+/// refused by `Lists::is_known`.
+const INSTANCES: &[&str] = &[
+    "POST /v1/ns/instance",
+    "DELETE /v1/ns/instance",
+    "PUT /v1/ns/instance/beat",
+    "GET /v1/ns/instance/list",
+    "POST /v2/ns/instance",
+    "DELETE /v2/ns/instance",
+    "PUT /v2/ns/instance/beat",
+    "GET /v2/ns/instance/list",
+    "POST /v3/client/ns/instance",
+    "DELETE /v3/client/ns/instance",
+    "GET /v3/client/ns/instance/list",
+];
+
+/// The gRPC counterparts of both lists.
+pub(crate) const REQUESTS: &[&str] = &[
+    "HealthCheckRequest",
+    "InstanceRequest",
+    "BatchInstanceRequest",
+    "ServiceQueryRequest",
+    "SubscribeServiceRequest",
+];
+
+/// Whether this HTTP route is served. Those about members and the Raft group all are: they show and repair what keeps a member
+/// from loading.
+pub(crate) fn has_route(method: &str, path: &str, right: Right) -> bool {
+    let is_listed = |listed: &&str| listed.split_once(' ') == Some((method, path));
+    matches!(right, Right::To(_, Thing::Members)) || ABOUT_THE_NODE.iter().chain(INSTANCES).any(is_listed)
+}
