@@ -187,9 +187,14 @@ impl Hub {
             let said = said.map_err(|error| error.to_string())?;
             if let Ok(Frame::Refused(refusal)) = serde_json::from_slice(&said) {
                 let reason = refusal.to_string();
-                self.store().refused(refusal);
+                self.store().refused(hello.id, refusal);
+                // Only a new connection can withdraw the refusal, and none is opened beside another.
+                if let Some(link) = self.links().get(NodeId(hello.id)) {
+                    self.links().remove(&link);
+                }
                 return Err(reason);
             }
+            self.store().accepted(hello.id);
         }
         self.take_in(&hello, initiator, presence, reader, writer);
         Ok(NodeId(hello.id))

@@ -166,8 +166,9 @@ impl Hub {
                 Step::Stranger(id, group) if step != last => {
                     tracing::error!(
                         member = id.0, theirs = %group, ours = ?self.store().group(),
-                        "a member of the list belongs to another raft group: it holds other persistent data. Take it \
-                         out of the list, or start it with an empty data directory"
+                        "a member of the list belongs to another raft group: it holds other durable data, which may exist \
+                         nowhere else. Take it out of the list, or save them with `muster raft export` before you give it an \
+                         empty data directory"
                     );
                 }
                 Step::Stranger(..) => {}

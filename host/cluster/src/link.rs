@@ -8,7 +8,6 @@ use super::secure::{Reader, Writer};
 use super::subject::Body;
 use muster_base::tasks::Tasks;
 use muster_core::cluster::{Message, NodeId};
-use muster_raft::Presence;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,12 +85,11 @@ async fn incoming(
     loop {
         let message = timeout(SILENCE_MOST, reader.read()).await.map_err(|_| io::ErrorKind::TimedOut)??;
         hub.links().received(message.len());
-        link.presence.iter().for_each(Presence::heard);
         let frame = serde_json::from_slice(&message).map_err(io::Error::other)?;
         match frame {
             Frame::Alive => {}
             Frame::Refused(refusal) => {
-                hub.store().refused(refusal);
+                hub.store().refused(link.id.0, refusal);
                 return Err(io::Error::other("this node is not taken for the member whose data it has"));
             }
             // The rules are behind: what matters is repeated.

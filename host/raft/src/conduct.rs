@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// How long a leader counts as one though no majority has answered it, in milliseconds: by then the others may have
@@ -45,8 +44,8 @@ pub(crate) struct Conduct {
     /// the last sign of life of a leader; at first the start of this store
     heard: Mutex<Instant>,
     candidacy: Mutex<Candidacy>,
-    /// why this member takes part in nothing
-    refused: watch::Sender<Option<Refusal>>,
+    /// the members that refuse this one; it takes part in nothing while there are any
+    refusals: Mutex<BTreeMap<NodeId, Refusal>>,
     /// it knows by now whether others refuse it
     introduced: AtomicBool,
     /// the rows have been complete at some time, in this process or an earlier one
@@ -68,7 +67,7 @@ impl Conduct {
             ballast: Ballast::beside(path),
             heard: Mutex::new(Instant::now()),
             candidacy: Mutex::default(),
-            refused: watch::Sender::new(None),
+            refusals: Mutex::default(),
             introduced: AtomicBool::new(introduced),
             loaded: AtomicBool::new(false),
             short: AtomicBool::new(false),
@@ -134,19 +133,27 @@ impl Conduct {
     // Whether this member takes part.
 
     /// Another member does not take this one for whom it claims to be.
-    pub(crate) fn refuse(&self, refusal: Refusal) {
-        self.refused.send_if_modified(|known| {
-            let new = known.is_none();
-            if new {
-                tracing::error!(reason = %refusal, "this member takes no part in its group");
-                *known = Some(refusal);
-            }
-            new
-        });
+    pub(crate) fn refuse(&self, by: NodeId, refusal: Refusal) {
+        if self.refusals().insert(by, refusal.clone()).is_none() {
+            tracing::error!(by, reason = %refusal, "this member takes no part in its group");
+        }
+    }
+
+    /// Returns whether that member had refused this one.
+    pub(crate) fn withdraw_refusal(&self, by: NodeId) -> bool {
+        let had_refused = self.refusals().remove(&by).is_some();
+        if had_refused {
+            tracing::info!(by, "a member that refused this one has now accepted it");
+        }
+        had_refused
     }
 
     pub(crate) fn refusal(&self) -> Option<Refusal> {
-        self.refused.borrow().clone()
+        self.refusals().values().next().cloned()
+    }
+
+    fn refusals(&self) -> MutexGuard<'_, BTreeMap<NodeId, Refusal>> {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The other members were asked, as far as they can be reached.
@@ -155,7 +162,7 @@ impl Conduct {
     }
 
     pub(crate) fn takes_part(&self) -> bool {
-        self.introduced.load(Ordering::Acquire) && self.refused.borrow().is_none()
+        self.introduced.load(Ordering::Acquire) && self.refusals().is_empty()
     }
 
     pub(crate) fn set_loaded(&self) {

@@ -60,7 +60,7 @@ pub enum OpenError {
     /// It was deleted or replaced while it was open.
     #[error(
         "{path} was deleted or replaced while this node had it open: what it holds is lost with the process. Start the \
-         node again; with an empty data directory it gets everything from the other members"
+         node again: it gets everything from the other members if they have a quorum; otherwise restore a backup"
     )]
     Gone {
         /// the file

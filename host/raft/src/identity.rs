@@ -9,7 +9,12 @@
 //! - one that has the known one among its former lives, while nobody else lives it, and whose log reaches at least as
 //!   far as the member had come when it was last heard of.
 //!
-//! Whoever is refused takes part in nothing from then on, and says why: see [`Refusal`].
+//! Only the answer to a new question proves that the known life goes on. Other traffic does not: the network may still deliver
+//! what a process sent before it was killed.
+//!
+//! A member that is refused takes part in nothing, and says why: see [`Refusal`]. It keeps connecting, and takes part again once
+//! every member that refused it has accepted it. So a member writes down the evidence for its refusals: a real copy stays
+//! refused after the original has stopped.
 //!
 //! What nobody who is there can know is not found: a folder that was set back while every member that had seen it later
 //! was down, too.
@@ -32,7 +37,9 @@ use tokio::time::{Instant, sleep};
 const FORMER_MOST: usize = 512;
 /// Members that were taken out and are remembered.
 const RETIRED_MOST: usize = 1_000;
-/// How long it may take to find out whether a former life still goes on: longer than two signs of life.
+/// Lives of one member that are remembered as copies.
+const MAX_COPIES: usize = 16;
+/// How long the former life of a member has for its answer.
 const PROOF_MOST: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -69,22 +76,24 @@ pub struct Claim {
 pub enum Refusal {
     /// Somebody else lives this life.
     #[error(
-        "another member with the same id runs at the same time, so that this data directory is a copy (or both were nodes \
-         alone with the same node.id). Stop this node, and start it with an empty data directory if it is to be a \
-         member of its own"
+        "another running node has the same member id, so one of the two data directories is a copy (or both were standalone \
+         nodes with the same node.id). Find the other node with `muster status`, stop the one that runs on the copy, and \
+         restart this one if it is the original. Do not delete either directory"
     )]
     Taken,
     /// Other members have seen this member do what its data know nothing of.
     #[error(
         "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
-         back), so that it would forget acknowledged writes. Move it away and start the node with an empty data \
-         directory: it takes its old place by itself and gets everything from the others"
+         back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
+         lost, and `muster status` shows a leader among the other members, move this one aside and start the node with \
+         an empty one. Without such a leader keep it: it may hold the last copy of the data"
     )]
     Outdated,
     /// It was a member once.
     #[error(
-        "this member was taken out of the group{}. Its data directory is left as it is: move it away, or start the node \
-         with the one that belongs to the member that is there now",
+        "this member was taken out of the group{}. Its data directory is left as it is. Start the node with the directory \
+         of the member that has its place; or, if `muster status` shows a leader among the other members, move this one aside \
+         and start the node with an empty one",
         successor(*by)
     )]
     Replaced {
@@ -129,6 +138,18 @@ struct SeenRecord {
     life: Life,
     /// entries that it had in its rows when it was last heard of
     applied: Option<u64>,
+    /// lives that claimed its id while it was proved to run
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<Life>,
+}
+
+/// How far the leader has seen the log of a member reach; nothing on other members.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Replicated {
+    /// the last entry that the member has acknowledged
+    pub(crate) matched: Option<u64>,
+    /// the last of these that is known to be committed, which no later leader takes back
+    pub(crate) committed: Option<u64>,
 }
 
 /// A member that was taken out.
@@ -164,18 +185,11 @@ pub struct Presence(Arc<Holder>);
 
 #[derive(Debug, Default)]
 struct Holder {
-    /// signs of life
-    heard: AtomicU64,
     /// entries in its rows, plus one
     applied: AtomicU64,
 }
 
 impl Presence {
-    /// Something came from the member. To be called for each message: it proves that this life goes on.
-    pub fn heard(&self) {
-        self.0.heard.fetch_add(1, Ordering::Relaxed);
-    }
-
     /// The member has this entry in its rows.
     pub fn has_applied(&self, index: Option<u64>) {
         self.0.applied.fetch_max(index.map_or(0, |index| index.saturating_add(1)), Ordering::Relaxed);
@@ -190,6 +204,8 @@ enum Verdict {
     /// the first one, or a later one than is known
     New,
     Outdated,
+    /// a life that was proved to be a copy
+    Copy,
 }
 
 /// `least`: up to which entry the member's log has to reach.
@@ -198,6 +214,9 @@ fn judge(seen: Option<&SeenRecord>, claim: &Claim, least: Option<u64>) -> Verdic
     // connection.
     if seen.is_some_and(|seen| seen.life == claim.life) {
         return Verdict::Known;
+    }
+    if seen.is_some_and(|seen| seen.copies.contains(&claim.life)) {
+        return Verdict::Copy;
     }
     let least = least.max(seen.and_then(|seen| seen.applied));
     if claim.last_log < least {
@@ -272,12 +291,14 @@ impl Identity {
         self.seen().contains_key(&node)
     }
 
-    /// See [`Store::recognise`](crate::Store::recognise).
-    pub(crate) async fn recognise(
+    /// See [`Store::recognise`](crate::Store::recognise). `ping` sends a new question over the current connection to the member,
+    /// and returns whether it was answered within the given time.
+    pub(crate) async fn recognise<F: Future<Output = bool>>(
         &self,
         claim: &Claim,
         members: &[NodeId],
-        least: Option<u64>,
+        replicated: Replicated,
+        ping: impl Fn(Duration) -> F,
     ) -> Result<Presence, Unrecognised> {
         let storage = |error: DbError| Unrecognised::Storage(error.to_string());
         if claim.node == self.node {
@@ -294,12 +315,19 @@ impl Identity {
         loop {
             let turn = self.judging.lock().await;
             let before = self.seen().get(&claim.node).map(|seen| (seen.record.clone(), seen.holder.clone()));
-            match judge(before.as_ref().map(|(record, _)| record), claim, least) {
-                Verdict::Outdated => return Err(Unrecognised::Refused(Refusal::Outdated)),
+            match judge(before.as_ref().map(|(record, _)| record), claim, replicated.matched) {
+                Verdict::Outdated => {
+                    // The next leader would not know it.
+                    let remember =
+                        |seen: &mut SeenRecord| seen.applied = seen.applied.max(replicated.committed);
+                    self.amend(claim.node, remember).await.map_err(storage)?;
+                    return Err(Unrecognised::Refused(Refusal::Outdated));
+                }
+                Verdict::Copy => return Err(Unrecognised::Refused(Refusal::Taken)),
                 Verdict::Known => return Ok(self.present(claim)),
                 Verdict::New => {}
             }
-            let holder = before.and_then(|(_, holder)| holder.upgrade());
+            let holder = before.map(|(_, holder)| holder).filter(|holder| holder.strong_count() > 0);
             let Some(holder) = holder else {
                 if self.stops.load(Ordering::Acquire) {
                     return Err(Unrecognised::Unsettled);
@@ -309,7 +337,11 @@ impl Identity {
             };
             drop(turn);
             // Once it has ended, who came first may have been taken in: it is judged again.
-            ended(holder, deadline).await?;
+            if still_runs(&holder, &ping, deadline).await? {
+                let _turn = self.judging.lock().await;
+                self.amend(claim.node, |seen| seen.add_copy(claim.life)).await.map_err(storage)?;
+                return Err(Unrecognised::Refused(Refusal::Taken));
+            }
         }
     }
 
@@ -328,21 +360,40 @@ impl Identity {
     /// Writes down whose life it is.
     async fn note(&self, claim: &Claim) -> Result<(), DbError> {
         let (node, life) = (claim.node, claim.life);
-        let applied = self.seen().get(&node).and_then(|seen| seen.record.applied);
-        let record = SeenRecord { life, applied };
-        let (kept, new) = (applied, record.clone());
+        let before = self.seen().get(&node).map(|seen| (seen.record.applied, seen.record.copies.clone()));
+        let (applied, copies) = before.unwrap_or_default();
+        let record = SeenRecord { life, applied, copies };
+        self.write(node, record.clone()).await?;
+        self.seen().insert(node, Seen { record, kept: applied, holder: Weak::new() });
+        Ok(())
+    }
+
+    /// Changes what is known of a member, durably.
+    async fn amend(&self, node: NodeId, change: impl FnOnce(&mut SeenRecord)) -> Result<(), DbError> {
+        let changed = self.seen().get_mut(&node).and_then(|seen| {
+            let before = seen.record.clone();
+            change(&mut seen.record);
+            (seen.record != before).then(|| seen.record.clone())
+        });
+        match changed {
+            Some(record) => self.write(node, record).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write(&self, node: NodeId, record: SeenRecord) -> Result<(), DbError> {
         let write = move |txn: &WriteTransaction| {
             let mut all: BTreeMap<NodeId, SeenRecord> = get_meta(txn, meta::SEEN)?.unwrap_or_default();
-            all.insert(node, new);
+            all.insert(node, record);
             put_meta(txn, meta::SEEN, &all)
         };
-        blocking(&self.db, move |db| db.write(Durability::Immediate, write)).await?;
-        self.seen().insert(node, Seen { record, kept, holder: Weak::new() });
-        Ok(())
+        blocking(&self.db, move |db| db.write(Durability::Immediate, write)).await
     }
 
     /// Writes down how far the others have come. Not at once on the disk, but with the next entry.
     pub(crate) async fn keep(&self) -> Result<(), DbError> {
+        // Or this could overwrite a newer life with the one that it has read.
+        let _turn = self.judging.lock().await;
         let mut changed = BTreeMap::new();
         for (node, seen) in &mut *self.seen() {
             if let Some(holder) = seen.holder.upgrade() {
@@ -386,25 +437,33 @@ fn next(before: Option<LivesRecord>) -> LivesRecord {
     LivesRecord { now: Life::draw(), former, told: false }
 }
 
-/// Waits until a life has ended. One that gives a sign goes on, and whoever claims to follow it is a copy.
-async fn ended(holder: Arc<Holder>, deadline: Instant) -> Result<(), Unrecognised> {
-    let before = holder.heard.load(Ordering::Relaxed);
-    let holder = {
-        let weak = Arc::downgrade(&holder);
-        drop(holder);
-        weak
-    };
-    while let Some(holder) = holder.upgrade() {
-        if holder.heard.load(Ordering::Relaxed) > before {
-            return Err(Unrecognised::Refused(Refusal::Taken));
-        }
-        drop(holder);
-        if Instant::now() > deadline {
+/// Asks the life that holds a connection until it answers (true) or the connection ends (false).
+async fn still_runs<F: Future<Output = bool>>(
+    holder: &Weak<Holder>,
+    ping: &impl Fn(Duration) -> F,
+    deadline: Instant,
+) -> Result<bool, Unrecognised> {
+    while holder.strong_count() > 0 {
+        let left = deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() {
             return Err(Unrecognised::Unsettled);
+        }
+        // No other life is connected while this one is held, so the answer is its own.
+        if ping(left).await && holder.strong_count() > 0 {
+            return Ok(true);
         }
         sleep(LOOK_EVERY).await;
     }
-    Ok(())
+    Ok(false)
+}
+
+impl SeenRecord {
+    fn add_copy(&mut self, life: Life) {
+        if !self.copies.contains(&life) {
+            self.copies.push(life);
+            self.copies.drain(..self.copies.len().saturating_sub(MAX_COPIES));
+        }
+    }
 }
 
 /// Whether `node` was taken out, and who has its address now.
@@ -450,7 +509,66 @@ mod tests {
     }
 
     fn seen(life: u64, applied: u64) -> SeenRecord {
-        SeenRecord { life: Life(life), applied: Some(applied) }
+        SeenRecord { life: Life(life), applied: Some(applied), copies: Vec::new() }
+    }
+
+    fn open() -> (tempfile::TempDir, Arc<Db>) {
+        let directory = tempfile::tempdir().unwrap();
+        let db = Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0;
+        (directory, Arc::new(db))
+    }
+
+    /// Judges `claim`; `answers` says whether the life that is connected answers a question.
+    async fn meet(identity: &Identity, claim: &Claim, answers: bool) -> Result<Presence, Unrecognised> {
+        identity.recognise(claim, &[1, 9], Replicated::default(), |_| std::future::ready(answers)).await
+    }
+
+    #[tokio::test]
+    async fn a_restarted_member_is_accepted_whatever_still_arrives_from_its_former_process() {
+        let (_directory, db) = open();
+        let identity = Identity::begin(db, 9).await.unwrap();
+        let killed = Mutex::new(Some(meet(&identity, &claim(5, &[], 7), false).await.unwrap()));
+        let questions = AtomicU64::new(0);
+        let ping = |_| {
+            let mut killed = killed.lock().unwrap();
+            killed.iter().for_each(|presence| presence.has_applied(Some(7)));
+            if questions.fetch_add(1, Ordering::Relaxed) == 1 {
+                // The connection ends, and it is the new process that answers.
+                *killed = None;
+            }
+            std::future::ready(killed.is_none())
+        };
+        identity.recognise(&claim(6, &[5], 7), &[1, 9], Replicated::default(), ping).await.unwrap();
+        assert_eq!(questions.into_inner(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_proved_copy_stays_refused_after_the_original_has_stopped() {
+        let (_directory, db) = open();
+        let identity = Identity::begin(db.clone(), 9).await.unwrap();
+        let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
+        let presence = meet(&identity, &original, false).await.unwrap();
+        let is_taken = |met| matches!(met, Err(Unrecognised::Refused(Refusal::Taken)));
+        assert!(is_taken(meet(&identity, &copy, true).await));
+        drop(presence);
+        let restarted = Identity::begin(db, 9).await.unwrap();
+        assert!(is_taken(meet(&restarted, &copy, false).await));
+        meet(&restarted, &claim(8, &[5], 7), false).await.expect("the next start of the original");
+    }
+
+    #[tokio::test]
+    async fn only_a_lack_of_committed_entries_is_remembered_beyond_a_leadership() {
+        for (committed, is_accepted_later) in [(7, true), (8, false)] {
+            let (_directory, db) = open();
+            let identity = Identity::begin(db.clone(), 9).await.unwrap();
+            meet(&identity, &claim(5, &[], 7), false).await.unwrap();
+            let (next, replicated) =
+                (claim(6, &[5], 7), Replicated { matched: Some(9), committed: Some(committed) });
+            let met = identity.recognise(&next, &[1, 9], replicated, |_| std::future::ready(false)).await;
+            assert!(matches!(met, Err(Unrecognised::Refused(Refusal::Outdated))), "{met:?}");
+            let restarted = Identity::begin(db, 9).await.unwrap();
+            assert_eq!(meet(&restarted, &next, false).await.is_ok(), is_accepted_later);
+        }
     }
 
     #[test]
@@ -482,21 +600,20 @@ mod tests {
 
     #[tokio::test]
     async fn a_copy_is_not_taken_in_because_this_node_ends_its_connections() {
-        let directory = tempfile::tempdir().unwrap();
-        let db = Arc::new(Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0);
+        let (_directory, db) = open();
         let identity = Identity::begin(db.clone(), 9).await.unwrap();
         let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
-        let presence = identity.recognise(&original, &[1, 9], None).await.unwrap();
+        let presence = meet(&identity, &original, false).await.unwrap();
         let ends = async {
             // the copy waits for the original by now
             tokio::task::yield_now().await;
             identity.stops();
             drop(presence);
         };
-        let (taken, ()) = tokio::join!(identity.recognise(&copy, &[1, 9], None), ends);
+        let (taken, ()) = tokio::join!(meet(&identity, &copy, false), ends);
         assert!(matches!(taken, Err(Unrecognised::Unsettled)), "{taken:?}");
         let next = Identity::begin(db, 9).await.unwrap();
-        assert!(next.recognise(&original, &[1, 9], None).await.is_ok(), "it knows the original still");
+        assert!(meet(&next, &original, false).await.is_ok(), "it knows the original still");
     }
 
     #[test]

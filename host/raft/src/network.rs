@@ -157,6 +157,18 @@ impl Network {
             answer => Ok(answer),
         }
     }
+
+    /// Whether the process that is connected as `target` answers a question, in whichever way and whatever its group.
+    pub(crate) async fn ping(&self, target: NodeId, within: Duration) -> bool {
+        // No leader has term 0, so this changes nothing there.
+        let request =
+            Request { group: self.group.get().unwrap_or_else(Group::draw), ask: Ask::Sign { term: 0 } };
+        let (Some(transport), Ok(request)) = (&self.transport, serde_json::value::to_raw_value(&request))
+        else {
+            return false;
+        };
+        transport.call(target, request, within).await.is_ok()
+    }
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {

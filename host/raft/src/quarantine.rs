@@ -153,8 +153,8 @@ pub(crate) fn report(new: &[Quarantined]) {
             commands = entry.len(),
             reason,
             "committed commands cannot be applied and are in quarantine: the rows are as if they had never been \
-             written. Look at them with `muster raft status`; where the members run different releases, bring this \
-             one to the newest and let it join again with an empty data directory"
+             written. Look at them with `muster raft status`; where the members run different releases, upgrade this \
+             one, and rebuild it from the others once `muster status` shows a leader among them"
         );
     }
 }

@@ -7,6 +7,7 @@ mod checks;
 mod configs;
 mod durable;
 mod ephemeral;
+mod identity;
 mod linear;
 mod loading;
 mod lookup;

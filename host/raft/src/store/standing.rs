@@ -1,7 +1,7 @@
 //! How far a member is with taking part, and how members get to know each other.
 
 use crate::error::{OpenError, ProposeError};
-use crate::identity::{Claim, Presence, Refusal, Unrecognised};
+use crate::identity::{Claim, Presence, Refusal, Replicated, Unrecognised};
 use crate::store::Store;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
@@ -43,15 +43,18 @@ impl Store {
     /// [`Unrecognised`]. A refusal has to be told to the other end, which hands it to [`Store::refused`].
     pub fn recognise<'a>(&'a self, claim: &'a Claim) -> BoxFuture<'a, Result<Presence, Unrecognised>> {
         Box::pin(async move {
-            let (members, matched) = {
+            let (members, replicated) = {
                 let engine = self.0.engine.load();
                 let metrics = engine.metrics.borrow();
                 let members: Vec<u64> =
                     metrics.membership_config.membership().nodes().map(|(id, _)| *id).collect();
                 let matched = metrics.replication.as_ref().and_then(|all| all.get(&claim.node)?.as_ref());
-                (members, matched.map(|matched| matched.index))
+                let matched = matched.map(|matched| matched.index);
+                let committed = matched.min(metrics.last_applied.map(|id| id.index));
+                (members, Replicated { matched, committed })
             };
-            self.0.parts.identity.recognise(claim, &members, matched).await
+            let ping = |within| self.0.parts.network.ping(claim.node, within);
+            self.0.parts.identity.recognise(claim, &members, replicated, ping).await
         })
     }
 
@@ -61,10 +64,24 @@ impl Store {
         self.0.parts.identity.stops();
     }
 
-    /// Another member refuses this one, which takes part in nothing from now on.
-    pub fn refused(&self, refusal: Refusal) {
-        self.0.standing.send_replace(Standing::Refused(refusal.clone()));
-        self.0.parts.conduct.refuse(refusal);
+    /// Member `by` refuses this one, which takes part in nothing until that member has [accepted](Store::accepted) it.
+    pub fn refused(&self, by: u64, refusal: Refusal) {
+        self.0.standing.send_modify(|standing| {
+            self.0.parts.conduct.refuse(by, refusal.clone());
+            *standing = Standing::Refused(refusal);
+        });
+    }
+
+    /// Member `by` has accepted a connection of this one, which withdraws an earlier refusal of that member.
+    pub fn accepted(&self, by: u64) {
+        self.0.standing.send_if_modified(|standing| {
+            let conduct = &self.0.parts.conduct;
+            let was_refused = conduct.withdraw_refusal(by);
+            if was_refused {
+                *standing = conduct.refusal().map_or(Standing::Joining, Standing::Refused);
+            }
+            was_refused
+        });
     }
 
     /// The other members have been asked who they are, and have had the chance to refuse this one: it takes part from
@@ -101,8 +118,8 @@ impl Store {
         }
     }
 
-    /// Once it was current it stays so: what it misses later is what any member may lag behind. Answers whether nothing
-    /// will change.
+    /// Once it was current it stays so: what it misses later is what any member may lag behind. Returns whether no
+    /// change is expected.
     pub(crate) async fn look_at_standing(&self) -> bool {
         let known = self.0.standing.borrow().clone();
         if matches!(known, Standing::Current | Standing::Refused(_)) {

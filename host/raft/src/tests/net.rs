@@ -40,7 +40,7 @@ struct State {
 #[derive(Clone)]
 struct Link {
     to: Place,
-    presence: Presence,
+    _presence: Presence,
 }
 
 /// The way of one place to the others.
@@ -71,10 +71,8 @@ impl Net {
     fn reach(&self, from: Place, target: u64) -> Option<(Store, Duration)> {
         let state = self.state();
         let link = state.links.get(&(from, target))?;
-        link.presence.heard();
         let back = state.stores.get(&from)?.node_id();
-        // who is called hears the caller
-        state.links.get(&(link.to, back)).filter(|back| back.to == from)?.presence.heard();
+        state.links.get(&(link.to, back)).filter(|back| back.to == from)?;
         Some((state.stores.get(&link.to)?.clone(), state.slow.get(&link.to).copied().unwrap_or_default()))
     }
 
@@ -166,8 +164,8 @@ impl Net {
                 && still(one, &first)
                 && still(other, &second)
             {
-                state.links.insert((one, second.node_id()), Link { to: other, presence: theirs });
-                state.links.insert((other, first.node_id()), Link { to: one, presence: ours });
+                state.links.insert((one, second.node_id()), Link { to: other, _presence: theirs });
+                state.links.insert((other, first.node_id()), Link { to: one, _presence: ours });
             }
         }
         self.state().dialing.remove(&(one, other));
@@ -180,9 +178,12 @@ async fn meets(this: &Store, other: &Store, trust: Trust) -> Option<Presence> {
         return Some(Presence::default());
     }
     match this.recognise(&other.claim().await.ok()?).await {
-        Ok(presence) => Some(presence),
+        Ok(presence) => {
+            other.accepted(this.node_id());
+            Some(presence)
+        }
         Err(Unrecognised::Refused(refusal)) => {
-            other.refused(refusal);
+            other.refused(this.node_id(), refusal);
             None
         }
         Err(Unrecognised::Itself | Unrecognised::Unsettled | Unrecognised::Storage(_)) => None,
