@@ -9,7 +9,7 @@
 use super::frame::Report;
 use super::hub::Hub;
 use muster_core::cluster::{MemberState, NodeId};
-use muster_raft::{Group, RaftStatus, Role};
+use muster_raft::{Group, MembersError, RaftStatus, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -159,6 +159,13 @@ impl Hub {
                         former,
                         "a member came back with an empty data directory, and has the place of its former self"
                     ),
+                    Err(MembersError::CatchingUp { .. }) => {
+                        tracing::info!(
+                            member = id.0,
+                            address,
+                            "a member is still receiving the data; it votes afterwards"
+                        )
+                    }
                     Err(error) => {
                         tracing::warn!(member = id.0, %error, "a member has no vote yet; trying again")
                     }
@@ -235,6 +242,7 @@ mod tests {
             applied: None,
             info: BTreeMap::new(),
             answers_any: true,
+            takes_attachments: true,
         };
         Some(Seen { id: NodeId(id), linked: true, up: true, report })
     }

@@ -256,6 +256,7 @@ impl Hub {
             applied: self.options.store.status().last_applied,
             info,
             answers_any: true,
+            takes_attachments: true,
         }
     }
 

@@ -85,7 +85,7 @@ async fn incoming(
     loop {
         let message = timeout(SILENCE_MOST, reader.read()).await.map_err(|_| io::ErrorKind::TimedOut)??;
         hub.links().received(message.len());
-        let frame = serde_json::from_slice(&message).map_err(io::Error::other)?;
+        let frame = Frame::decode(&message).map_err(io::Error::other)?;
         match frame {
             Frame::Alive => {}
             Frame::Refused(refusal) => {
@@ -138,8 +138,8 @@ async fn answered(hub: &Hub, link: &Link, question: Body) -> Option<Body> {
             None => Some(Body::bare(own::UNKNOWN)),
         };
     }
-    match hub.store().serve(question.content.as_deref()?).await {
-        Ok(answer) => Some(Body { content: Some(answer), ..question }),
+    match hub.store().serve_attached(question.content.as_deref()?, question.attachment).await {
+        Ok(answer) => Some(Body::raw(own::RAFT, answer)),
         Err(error) => {
             tracing::warn!(member = link.id.0, %error, "a call of a member was not answered");
             None
@@ -154,7 +154,7 @@ async fn outgoing(links: &Links, mut writer: Writer, mut waiting: mpsc::Receiver
             () = sleep(ALIVE_EVERY) => Some(Frame::Alive),
         };
         let Some(frame) = frame else { return Ok(()) };
-        let message = serde_json::to_vec(&frame).map_err(io::Error::other)?;
+        let message = frame.encode().map_err(io::Error::other)?;
         links.sent(message.len());
         timeout(WRITE_MOST, writer.write(&message)).await.map_err(|_| io::ErrorKind::TimedOut)??;
     }

@@ -36,12 +36,19 @@ pub(super) struct Link {
     pub(super) presence: Option<Presence>,
     /// [`Report::answers_any`] of the other end, once it has reported
     answers_any: Arc<OnceLock<bool>>,
+    /// the same of [`Report::takes_attachments`]
+    takes_attachments: Arc<OnceLock<bool>>,
 }
 
 impl Link {
     /// The other end reported. It is the same process for as long as the connection lives.
     pub(super) fn says(&self, report: &Report) {
         self.answers_any.get_or_init(|| report.answers_any);
+        self.takes_attachments.get_or_init(|| report.takes_attachments);
+    }
+
+    fn takes_attachments(&self) -> bool {
+        self.takes_attachments.get() == Some(&true)
     }
 }
 
@@ -130,7 +137,8 @@ impl Links {
 
     /// Asks another member. Who asks may stop waiting at any time.
     pub(super) async fn call(&self, to: NodeId, body: Body, within: Duration) -> Result<Body, CallError> {
-        let link = self.get(to).ok_or(CallError::NotSent)?;
+        let link = self.get(to).filter(|link| body.attachment.is_empty() || link.takes_attachments());
+        let link = link.ok_or(CallError::NotSent)?;
         let call = self.0.calls.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
         self.waiting().insert(call, (to, sender));
@@ -219,8 +227,9 @@ impl Links {
         let (frames, waiting) = mpsc::channel(QUEUE);
         let calls = Arc::new(Semaphore::new(CALLS));
         let closed = CancellationToken::new();
-        let answers_any = Arc::default();
-        let link = Link { id, life, initiator, frames, closed, calls, presence, answers_any };
+        let (answers_any, takes_attachments) = Default::default();
+        let link =
+            Link { id, life, initiator, frames, closed, calls, presence, answers_any, takes_attachments };
         links.insert(id, link.clone());
         drop(links);
         self.0.changed.notify_one();
@@ -251,9 +260,23 @@ impl Links {
 
 impl Transport for Links {
     fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried {
+        self.call_attached(target, request, Vec::new(), within)
+    }
+
+    fn takes_attachments(&self, target: u64) -> bool {
+        self.get(NodeId(target)).is_some_and(|link| link.takes_attachments())
+    }
+
+    fn call_attached(
+        &self,
+        target: u64,
+        request: Box<RawValue>,
+        attachment: Vec<u8>,
+        within: Duration,
+    ) -> Carried {
         let links = self.clone();
         Box::pin(async move {
-            let question = Body { name: own::RAFT.into(), content: Some(request) };
+            let question = Body { attachment, ..Body::raw(own::RAFT, request) };
             let answer = links.call(NodeId(target), question, within).await?;
             answer.content.filter(|_| answer.name == own::RAFT).ok_or(CallError::NoAnswer)
         })
@@ -320,9 +343,7 @@ mod tests {
         let most = Duration::from_secs(30);
         assert_eq!(Transport::call(&links, 9, raw(), most).await.unwrap_err(), CallError::NotSent);
         let (link, mut queue) = links.admit(THIS, NodeId(9), 1, THIS, None).unwrap();
-        let answer = |call, from| {
-            links.answered(NodeId(from), call, Body { name: own::RAFT.into(), content: Some(raw()) })
-        };
+        let answer = |call, from| links.answered(NodeId(from), call, Body::raw(own::RAFT, raw()));
         let (answered, ()) = tokio::join!(Transport::call(&links, 9, raw(), most), async {
             let Some(Frame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
             answer(call, 8);
@@ -358,9 +379,12 @@ mod tests {
             info: BTreeMap::new(),
             applied: None,
             answers_any,
+            takes_attachments: answers_any,
         };
         link.says(&report(false));
         assert_eq!(links.ask::<String>(NodeId(9), STATUS, &(), most).await, Err(Silent::Older));
+        let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], most).await;
+        assert_eq!(attached.unwrap_err(), CallError::NotSent);
         assert!(queue.try_recv().is_err(), "nothing was sent");
 
         let (link, mut queue) = links.admit(THIS, NodeId(9), 2, THIS, None).unwrap();

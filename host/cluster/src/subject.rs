@@ -24,16 +24,23 @@ pub struct Subject {
 pub(crate) struct Body {
     pub(crate) name: String,
     pub(crate) content: Option<Box<RawValue>>,
+    /// bytes that travel behind the JSON of a call; see `Frame::encode`
+    pub(crate) attachment: Vec<u8>,
 }
 
 impl Body {
     pub(crate) fn new(name: &str, content: &impl Serialize) -> serde_json::Result<Self> {
-        Ok(Self { name: name.to_owned(), content: Some(to_raw_value(content)?) })
+        Ok(Self::raw(name, to_raw_value(content)?))
+    }
+
+    /// With content that is JSON already.
+    pub(crate) fn raw(name: &str, content: Box<RawValue>) -> Self {
+        Self { content: Some(content), ..Self::bare(name) }
     }
 
     /// Without anything to say.
     pub(crate) fn bare(name: &str) -> Self {
-        Self { name: name.to_owned(), content: None }
+        Self { name: name.to_owned(), content: None, attachment: Vec::new() }
     }
 
     pub(crate) fn read<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
@@ -74,7 +81,7 @@ impl<'de> Deserialize<'de> for Body {
                 if map.next_key::<serde::de::IgnoredAny>()?.is_some() {
                     return Err(A::Error::custom("an object with several names"));
                 }
-                Ok(Body { name, content: Some(content) })
+                Ok(Body { name, content: Some(content), attachment: Vec::new() })
             }
         }
         deserializer.deserialize_any(Reader)

@@ -4,6 +4,7 @@
 use crate::candidacy::Candidacy;
 use crate::identity::Refusal;
 use crate::room::{Ballast, Room};
+use crate::transfer_log::TransferLog;
 use crate::types::{Metrics, NodeId};
 use openraft::ServerState;
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,8 @@ pub(crate) struct Conduct {
     /// the last sign of life of a leader; at first the start of this store
     heard: Mutex<Instant>,
     candidacy: Mutex<Candidacy>,
+    /// of the snapshot that is arriving
+    transfer: Mutex<TransferLog>,
     /// the members that refuse this one; it takes part in nothing while there are any
     refusals: Mutex<BTreeMap<NodeId, Refusal>>,
     /// it knows by now whether others refuse it
@@ -67,6 +70,7 @@ impl Conduct {
             ballast: Ballast::beside(path),
             heard: Mutex::new(Instant::now()),
             candidacy: Mutex::default(),
+            transfer: Mutex::default(),
             refusals: Mutex::default(),
             introduced: AtomicBool::new(introduced),
             loaded: AtomicBool::new(false),
@@ -95,6 +99,10 @@ impl Conduct {
     /// What this member does about the next election.
     pub(crate) fn candidacy(&self) -> MutexGuard<'_, Candidacy> {
         self.candidacy.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn transfer(&self) -> MutexGuard<'_, TransferLog> {
+        self.transfer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn heard_of(&self, member: NodeId, word: Word) {

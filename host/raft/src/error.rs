@@ -212,6 +212,12 @@ pub enum MembersError {
         /// to which
         group: String,
     },
+    /// The node is a learner, and has not received all data yet.
+    #[error("node {id} has not received all data of the group yet")]
+    CatchingUp {
+        /// which
+        id: u64,
+    },
     /// It was not committed in time; it may still be.
     #[error("not committed within {after:?}: a majority of the voters has to be reachable")]
     Timeout {

@@ -108,6 +108,7 @@ mod store;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod transfer_log;
 mod types;
 mod values;
 

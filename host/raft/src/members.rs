@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long a change of members may take. A learner is sent the whole state first.
+/// How long a change of members may take, and how long one call waits for a learner to catch up.
 const CHANGE_MOST: Duration = Duration::from_secs(60);
 /// Time for a member to give a sign of life.
 const ANSWER_MOST: Duration = Duration::from_secs(1);
@@ -64,7 +64,7 @@ impl Store {
                 None => {
                     let engine = self.0.engine.load_full();
                     let added =
-                        tokio::time::timeout(CHANGE_MOST, engine.raft.add_learner(id, node, true)).await;
+                        tokio::time::timeout(CHANGE_MOST, engine.raft.add_learner(id, node, false)).await;
                     added.map_err(|_| MembersError::Timeout { after: CHANGE_MOST })?.map_err(refusal)?;
                 }
             }
@@ -103,7 +103,7 @@ impl Store {
             matched.map(|log| log.index) >= wanted || metrics.state != ServerState::Leader
         });
         let waited = tokio::time::timeout(CHANGE_MOST, has).await;
-        let metrics = waited.map_err(|_| MembersError::Timeout { after: CHANGE_MOST })?;
+        let metrics = waited.map_err(|_| MembersError::CatchingUp { id })?;
         match metrics.map(|metrics| metrics.state) {
             Ok(ServerState::Leader) => Ok(()),
             Ok(_) | Err(_) => {

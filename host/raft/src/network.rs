@@ -9,13 +9,18 @@ use crate::conduct::Word;
 use crate::error::ProposeError;
 use crate::group::Group;
 use crate::records::LogIdRecord;
-use crate::types::{EncodedCommand, LogId, Node, NodeId, TypeConfig, Vote};
+use crate::transfer_log::{Chunk, TransferLog};
+use crate::types::{EncodedCommand, Fatal, LogId, Node, NodeId, Snapshot, TypeConfig, Vote};
 use muster_core::persist::Reply;
-use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
+use openraft::error::{
+    InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError,
+    Unreachable,
+};
+use openraft::network::snapshot_transport::{Chunked, SnapshotTransport};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::{RaftNetwork, RaftNetworkFactory};
 use serde::{Deserialize, Serialize};
@@ -35,6 +40,18 @@ pub trait Transport: Send + Sync + 'static {
     /// Hands `request` to [`Store::serve`](crate::Store::serve) of node `target` and answers what that answered,
     /// within that time.
     fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried;
+
+    /// Whether [`Transport::call_attached`] works with node `target`. Older releases take no attachments.
+    fn takes_attachments(&self, target: u64) -> bool;
+
+    /// [`Transport::call`] with bytes that travel as they are, for [`Store::serve_attached`](crate::Store::serve_attached).
+    fn call_attached(
+        &self,
+        target: u64,
+        request: Box<RawValue>,
+        attachment: Vec<u8>,
+        within: Duration,
+    ) -> Carried;
 }
 
 /// The answer to a call, when it comes.
@@ -56,6 +73,9 @@ pub enum CallError {
 pub(crate) struct Request {
     pub(crate) group: Group,
     pub(crate) ask: Ask,
+    /// with [`Ask::Snapshot`]: bytes of the whole snapshot, for the log of the receiver
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) snapshot_bytes: Option<u64>,
 }
 
 /// See [`Request`].
@@ -64,6 +84,7 @@ pub(crate) struct Request {
 pub(crate) enum Ask {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<NodeId>),
+    /// its data are the attachment of the call, where the receiver takes one: as JSON they are three times as long
     Snapshot(InstallSnapshotRequest<TypeConfig>),
     /// of a node that does not lead, to the one that does
     Write(EncodedCommand),
@@ -145,11 +166,31 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) async fn ask(&self, target: NodeId, ask: Ask, within: Duration) -> Result<Answer, NoAnswer> {
+        self.call(target, ask, None, within).await
+    }
+
+    async fn call(
+        &self,
+        target: NodeId,
+        mut ask: Ask,
+        snapshot_bytes: Option<u64>,
+        within: Duration,
+    ) -> Result<Answer, NoAnswer> {
         let transport = self.transport.as_ref().ok_or(NoAnswer::Alone)?;
         let group = self.group.get().ok_or(NoAnswer::NoGroup)?;
         let garbled = |error: serde_json::Error| NoAnswer::Garbled { target, reason: error.to_string() };
-        let request = serde_json::value::to_raw_value(&Request { group, ask }).map_err(garbled)?;
-        let answer = transport.call(target, request, within).await;
+        let attachment = match &mut ask {
+            Ask::Snapshot(chunk) if transport.takes_attachments(target) => {
+                Some(std::mem::take(&mut chunk.data))
+            }
+            _ => None,
+        };
+        let request =
+            serde_json::value::to_raw_value(&Request { group, ask, snapshot_bytes }).map_err(garbled)?;
+        let answer = match attachment {
+            Some(attachment) => transport.call_attached(target, request, attachment, within).await,
+            None => transport.call(target, request, within).await,
+        };
         let answer = answer.map_err(|why| NoAnswer::Call { target, why })?;
         match serde_json::from_str(answer.get()).map_err(garbled)? {
             Answer::Stranger => Err(NoAnswer::Stranger { target }),
@@ -161,8 +202,8 @@ impl Network {
     /// Whether the process that is connected as `target` answers a question, in whichever way and whatever its group.
     pub(crate) async fn ping(&self, target: NodeId, within: Duration) -> bool {
         // No leader has term 0, so this changes nothing there.
-        let request =
-            Request { group: self.group.get().unwrap_or_else(Group::draw), ask: Ask::Sign { term: 0 } };
+        let group = self.group.get().unwrap_or_else(Group::draw);
+        let request = Request { group, ask: Ask::Sign { term: 0 }, snapshot_bytes: None };
         let (Some(transport), Ok(request)) = (&self.transport, serde_json::value::to_raw_value(&request))
         else {
             return false;
@@ -175,7 +216,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Line;
 
     async fn new_client(&mut self, target: NodeId, _: &Node) -> Line {
-        Line { network: self.clone(), target, sending: Mutex::new(None) }
+        let (network, transfer) = (self.clone(), TransferLog::default());
+        Line { network, target, sending: Mutex::new(None), snapshot_bytes: None, transfer }
     }
 }
 
@@ -185,6 +227,9 @@ pub(crate) struct Line {
     target: NodeId,
     /// entries that the node has not answered yet; a lock that nobody waits for
     sending: Mutex<Option<Sending>>,
+    /// length of the snapshot that is being sent
+    snapshot_bytes: Option<u64>,
+    transfer: TransferLog,
 }
 
 /// Entries on their way.
@@ -282,13 +327,32 @@ impl RaftNetwork<TypeConfig> for Line {
         }
     }
 
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<NodeId>, StreamingError<TypeConfig, Fatal>> {
+        self.snapshot_bytes = snapshot.snapshot.metadata().await.ok().map(|file| file.len());
+        Chunked::send_snapshot(self, vote, snapshot, cancel, option).await
+    }
+
     async fn install_snapshot(
         &mut self,
         request: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
     ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
-        match self.ask(Ask::Snapshot(request), &option).await? {
-            Answer::Snapshot(answer) => self.remote(answer),
+        let (vote, total) = (request.vote, self.snapshot_bytes);
+        let chunk = Chunk { offset: request.offset, len: request.data.len(), is_last: request.done, total };
+        let answer = self.network.call(self.target, Ask::Snapshot(request), total, option.hard_ttl()).await;
+        match answer.map_err(unanswered)? {
+            Answer::Snapshot(answer) => {
+                if answer.as_ref().is_ok_and(|answer| answer.vote == vote) {
+                    self.transfer.sent(self.target, chunk);
+                }
+                self.remote(answer)
+            }
             _ => self.unfit(),
         }
     }

@@ -5,6 +5,7 @@ use crate::error::{ProposeError, ServeError};
 use crate::group::Group;
 use crate::network::{Answer, Ask, Request, Written};
 use crate::store::Store;
+use crate::transfer_log::Chunk;
 use crate::types::{EncodedCommand, Fatal, NodeId, TypeConfig};
 use futures_util::future::BoxFuture;
 use openraft::error::{CheckIsLeaderError, RaftError};
@@ -28,11 +29,28 @@ impl Store {
     /// # Errors
     /// [`ServeError`]; the caller gets no answer then.
     pub fn serve<'a>(&'a self, request: &'a RawValue) -> BoxFuture<'a, Result<Box<RawValue>, ServeError>> {
+        self.serve_attached(request, Vec::new())
+    }
+
+    /// [`Store::serve`] for a call that may have an attachment: see [`Transport::call_attached`](crate::Transport::call_attached).
+    ///
+    /// # Errors
+    /// [`ServeError`]; the caller gets no answer then.
+    pub fn serve_attached<'a>(
+        &'a self,
+        request: &'a RawValue,
+        attachment: Vec<u8>,
+    ) -> BoxFuture<'a, Result<Box<RawValue>, ServeError>> {
         Box::pin(async move {
-            let Request { group, ask } =
+            let Request { group, mut ask, snapshot_bytes } =
                 serde_json::from_str(request.get()).map_err(ServeError::Unreadable)?;
+            if let Ask::Snapshot(chunk) = &mut ask
+                && !attachment.is_empty()
+            {
+                chunk.data = attachment;
+            }
             let answer = if self.belongs_to(group, &ask).await? {
-                self.answer(ask, request.get().len()).await
+                self.answer(ask, request.get().len(), snapshot_bytes).await
             } else {
                 Answer::Stranger
             };
@@ -56,7 +74,7 @@ impl Store {
     }
 
     /// `size`: bytes of the question.
-    async fn answer(&self, ask: Ask, size: usize) -> Answer {
+    async fn answer(&self, ask: Ask, size: usize, snapshot_bytes: Option<u64>) -> Answer {
         let engine = self.0.engine.load_full();
         let (raft, conduct) = (&engine.raft, &self.0.parts.conduct);
         if conduct.refusal().is_some() {
@@ -82,6 +100,13 @@ impl Store {
                 if conduct.is_short_of_room() {
                     return Answer::Full;
                 }
+                let (offset, len) = (request.offset, request.data.len());
+                conduct.transfer().received(Chunk {
+                    offset,
+                    len,
+                    is_last: request.done,
+                    total: snapshot_bytes,
+                });
                 Answer::Snapshot(raft.install_snapshot(request).await)
             }
             Ask::Write(command) => {

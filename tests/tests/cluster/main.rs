@@ -16,4 +16,5 @@ mod names;
 mod operators;
 mod plugin_restarts;
 mod plugins;
+mod snapshots;
 mod watch;

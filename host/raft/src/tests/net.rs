@@ -48,12 +48,31 @@ pub(super) struct Port(pub(super) Net, pub(super) Place);
 
 impl Transport for Port {
     fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried {
+        self.call_attached(target, request, Vec::new(), within)
+    }
+
+    /// Half of the members are like an older release.
+    fn takes_attachments(&self, target: u64) -> bool {
+        target.is_multiple_of(2)
+    }
+
+    fn call_attached(
+        &self,
+        target: u64,
+        request: Box<RawValue>,
+        attachment: Vec<u8>,
+        within: Duration,
+    ) -> Carried {
         let (net, from) = (self.0.clone(), self.1);
         Box::pin(async move {
             let (to, way_there) = net.reach(from, target).ok_or(CallError::NotSent)?;
             let answered = async {
-                tokio::time::sleep(way_there * u32::try_from(request.get().len() >> 10).unwrap()).await;
-                let answer = to.serve(&request).await.map_err(|_| CallError::NoAnswer)?;
+                tokio::time::sleep(
+                    way_there * u32::try_from((request.get().len() + attachment.len()) >> 10).unwrap(),
+                )
+                .await;
+                let answer =
+                    to.serve_attached(&request, attachment).await.map_err(|_| CallError::NoAnswer)?;
                 // a link that went down meanwhile brings nothing back
                 net.reach(from, target).ok_or(CallError::NoAnswer)?;
                 Ok(answer)

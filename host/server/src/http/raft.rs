@@ -115,9 +115,10 @@ async fn remove(store: &Store, asked: &Asked) -> Result<usize, ApiError> {
             MembersError::Unknown { .. } | MembersError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())
             }
-            MembersError::Founded { .. } | MembersError::Timeout { .. } | MembersError::Refused { .. } => {
-                ApiError::fault(&error)
-            }
+            MembersError::Founded { .. }
+            | MembersError::CatchingUp { .. }
+            | MembersError::Timeout { .. }
+            | MembersError::Refused { .. } => ApiError::fault(&error),
         })?;
         tracing::warn!(
             member = id,
