@@ -1,39 +1,79 @@
-//! Sending long texts ahead of the command that publishes them.
+//! Uploads large content ahead of the command that publishes it.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use muster_core::config::Pieces;
-use muster_core::persist::PIECE;
+use muster_core::config::{Act, Given, GrayRule, Md5, Pieces};
+use muster_core::persist::{Command, MAX_INLINE, UploadAct, split};
 use muster_raft::{ProposeError, Store};
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Long texts that a node publishes at a time, and so the most that are left over when it ends in the middle.
+/// Uploads of one node at a time.
 const PLACES: usize = 4;
-/// Pieces on their way at a time: others go between them.
+/// Chunks on their way at a time: other writes go between them.
 const AT_ONCE: usize = 2;
 
 /// The places of this node.
 #[derive(Default)]
 pub(crate) struct Ahead([Mutex<()>; PLACES]);
 
-/// A text that is there. Nobody else has its place until this is dropped.
+/// Content that was uploaded. Nobody else has its place until this is dropped.
 pub(crate) struct Sent<'a> {
-    pub(crate) pieces: Pieces,
+    form: Form,
     _place: MutexGuard<'a, ()>,
 }
 
+enum Form {
+    /// the id of an upload
+    Chunks(u64),
+    /// while a voter's release knows no chunks
+    Pieces(Pieces),
+}
+
+impl Sent<'_> {
+    /// The act that publishes it.
+    pub(crate) fn act(
+        &self,
+        md5: Md5,
+        given: Box<Given>,
+        gray: Option<GrayRule>,
+        only_if: Option<String>,
+    ) -> Act {
+        match &self.form {
+            Form::Chunks(upload) => Act::Commit { upload: *upload, md5, given, gray, only_if },
+            Form::Pieces(pieces) => Act::Gather { pieces: pieces.clone(), md5, given, gray, only_if },
+        }
+    }
+}
+
 impl Ahead {
-    /// None for a text that is short, and while there are members that know nothing of pieces.
+    /// Returns none for small content, and while a voter's release knows neither chunks nor pieces. The store collects what an
+    /// upload leaves when it fails.
     pub(crate) async fn send(&self, store: &Store, text: &str) -> Result<Option<Sent<'_>>, ProposeError> {
-        if text.len() <= PIECE {
+        if text.len() <= MAX_INLINE {
             return Ok(None);
         }
-        let nonce: u64 = rand::random();
-        let at = usize::try_from(nonce % PLACES as u64).unwrap_or_default();
+        let id: u64 = rand::random();
+        let at = usize::try_from(id % PLACES as u64).unwrap_or_default();
         let place = self.0[at].lock().await;
-        let (pieces, commands) = Pieces::of(format!("{}-{at}", store.node_id()), nonce, text);
+        let chunks = split(text);
+        let count = u32::try_from(chunks.len()).unwrap_or(u32::MAX);
+        // The leader refuses this unless all chunks fit.
+        let begin = Command::Upload(UploadAct::Begin { id, chunks: count, bytes: text.len() as u64 });
+        let (form, commands) = match store.propose(begin).await {
+            Ok(_) => {
+                let chunk = |(number, text): (u32, &str)| {
+                    Command::Upload(UploadAct::Chunk { id, number, text: text.to_owned() })
+                };
+                (Form::Chunks(id), (0..).zip(chunks).map(chunk).collect())
+            }
+            Err(ProposeError::Unstorable { .. }) => {
+                let (pieces, commands) = Pieces::of(format!("{}-{at}", store.node_id()), id, &chunks);
+                (Form::Pieces(pieces), commands)
+            }
+            Err(error) => return Err(error),
+        };
         let sent = stream::iter(commands).map(|command| store.propose(command)).buffered(AT_ONCE);
         match sent.try_for_each(|_| std::future::ready(Ok(()))).await {
-            Ok(()) => Ok(Some(Sent { pieces, _place: place })),
+            Ok(()) => Ok(Some(Sent { form, _place: place })),
             Err(ProposeError::Unstorable { .. }) => Ok(None),
             Err(error) => Err(error),
         }

@@ -358,7 +358,7 @@ impl Configs {
         self.append_past().await?;
         let reply = match self.ahead.send(&self.store, &text).await? {
             Some(sent) => {
-                let act = Act::Gather { pieces: sent.pieces.clone(), md5, given, gray, only_if };
+                let act = sent.act(md5, given, gray, only_if);
                 self.store.propose(self.edit(key, act, by)).await?
             }
             None => {
@@ -412,12 +412,27 @@ impl Configs {
         }
     }
 
-    /// Removes the formal version of `key`, or the gray one of this name; nothing happens when there is none.
+    /// Removes the formal version of `key`, or the gray one of this name; nothing happens when there is none. On a full disk
+    /// its history is removed, too, because that holds the content.
     ///
     /// # Errors
     /// [`PublishError`].
     pub async fn remove(&self, key: ConfigKey, gray: Option<String>, by: Author) -> Result<(), PublishError> {
-        self.store.propose(self.edit(key, Act::Remove { gray }, by)).await?;
+        let remove = self.edit(key.clone(), Act::Remove { gray: gray.clone() }, by.clone());
+        let full = match self.store.propose(remove).await {
+            Err(full @ ProposeError::Full { .. }) => full,
+            outcome => return Ok(outcome.map(drop)?),
+        };
+        let purge = self.edit(key.clone(), Act::Purge { gray }, by);
+        loop {
+            match self.store.propose(purge.clone()).await {
+                Ok(Reply::NotEmpty) => {}
+                Ok(_) => break,
+                Err(ProposeError::Unstorable { .. }) => return Err(full.into()),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        tracing::warn!(%key, "the disk is full: a configuration was deleted together with its history");
         Ok(())
     }
 

@@ -86,7 +86,11 @@ impl Store {
         let behalf = Behalf::current()?;
         if matches!(
             command,
-            Command::Piece { .. } | Command::AppendPast | Command::Recorded(_) | Command::Turned(_)
+            Command::Piece { .. }
+                | Command::Upload(_)
+                | Command::AppendPast
+                | Command::Recorded(_)
+                | Command::Turned(_)
         ) {
             return None;
         }

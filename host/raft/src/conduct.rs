@@ -2,6 +2,7 @@
 //! around Raft reads without asking it.
 
 use crate::candidacy::Candidacy;
+use crate::demand::Demand;
 use crate::identity::Refusal;
 use crate::room::{Ballast, Room};
 use crate::transfer_log::TransferLog;
@@ -10,7 +11,7 @@ use openraft::ServerState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,6 +23,8 @@ const DESERTED_AFTER_MS: u64 = 2_000;
 /// Bytes that have to be free for any write; each byte of an entry may cost some pages on top.
 const LAST_BYTES: u64 = 256 << 10;
 const COST: u64 = 16;
+/// How long a snapshot that did not fit is not measured again.
+const MEASURE_AGAIN: Duration = Duration::from_secs(30);
 /// How long the word of another member counts.
 const FRESH: Duration = Duration::from_secs(2);
 
@@ -35,6 +38,9 @@ pub(crate) struct Word {
     /// the highest level of commands that it can apply; releases before there were levels say nothing
     #[serde(default)]
     pub(crate) level: u32,
+    /// bytes that its disk has above the reserve; older releases do not say
+    #[serde(default)]
+    pub(crate) spare: Option<u64>,
 }
 
 /// See the module.
@@ -54,6 +60,11 @@ pub(crate) struct Conduct {
     /// the rows have been complete at some time, in this process or an earlier one
     loaded: AtomicBool,
     short: AtomicBool,
+    /// bytes above the reserve at the last look
+    spare: AtomicU64,
+    demand: Demand,
+    /// when a snapshot was last found not to fit
+    no_snapshot: Mutex<Option<Instant>>,
     /// short of room, and nobody can lead in this one's place
     stuck: AtomicBool,
     /// this leader hands its office over
@@ -75,6 +86,9 @@ impl Conduct {
             introduced: AtomicBool::new(introduced),
             loaded: AtomicBool::new(false),
             short: AtomicBool::new(false),
+            spare: AtomicU64::new(u64::MAX),
+            demand: Demand::default(),
+            no_snapshot: Mutex::default(),
             stuck: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             others: Mutex::default(),
@@ -194,6 +208,7 @@ impl Conduct {
     /// Looks how much room there is. Cheap enough to be asked for every entry.
     pub(crate) fn look_at_disk(&self) -> Option<Room> {
         let room = Room::of(&self.path).ok()?;
+        self.spare.store(room.free.saturating_sub(room.reserve()), Ordering::Release);
         let was = self.is_short_of_room();
         let is = if was { !room.is_ample() } else { room.is_short() };
         if is != was {
@@ -212,6 +227,52 @@ impl Conduct {
     pub(crate) fn disk_is_full(&self) {
         self.short.store(true, Ordering::Release);
         self.ballast.give();
+    }
+
+    /// Gives the ballast to a deletion that does not fit without it. It is taken again when the disk is no longer short.
+    pub(crate) fn release_ballast(&self) {
+        if self.is_short_of_room() {
+            self.ballast.give();
+        }
+    }
+
+    /// Bytes above the reserve, at the last look.
+    pub(crate) fn spare(&self) -> u64 {
+        self.spare.load(Ordering::Acquire)
+    }
+
+    /// Bytes that can be written now, including the reserve.
+    pub(crate) fn usable(&self) -> u64 {
+        self.look_at_disk().map_or(u64::MAX, |room| room.free.saturating_sub(LAST_BYTES))
+    }
+
+    /// Decides whether a snapshot of `bytes` fits, and remembers that for [`Conduct::snapshot_fits`].
+    pub(crate) fn decide_on_snapshot(&self, bytes: u64) -> bool {
+        // It may use half of the reserve, since the old snapshot and the log go afterwards.
+        let fits = self.look_at_disk().is_none_or(|room| bytes + room.reserve() / 2 <= room.free);
+        *self.no_snapshot.lock().unwrap_or_else(PoisonError::into_inner) = (!fits).then(Instant::now);
+        fits
+    }
+
+    /// Whether a snapshot of a data file of `file_bytes` fits. `measure` returns its size; it reads the whole file, so it is called
+    /// only on a disk that is nearly full, and not again soon after a no.
+    pub(crate) fn snapshot_fits<E>(
+        &self,
+        file_bytes: u64,
+        measure: impl FnOnce() -> Result<u64, E>,
+    ) -> Result<bool, E> {
+        if self.spare() > file_bytes {
+            return Ok(true);
+        }
+        let refused = *self.no_snapshot.lock().unwrap_or_else(PoisonError::into_inner);
+        if refused.is_some_and(|at| at.elapsed() < MEASURE_AGAIN) {
+            return Ok(false);
+        }
+        Ok(self.decide_on_snapshot(measure()?))
+    }
+
+    pub(crate) fn demand(&self) -> &Demand {
+        &self.demand
     }
 
     pub(crate) fn is_short_of_room(&self) -> bool {

@@ -224,7 +224,12 @@ impl Elections {
         if term >= known {
             self.conduct.hears_leader();
         }
-        Word { short: self.conduct.is_short_of_room(), applied, level: LEVEL }
+        Word {
+            short: self.conduct.is_short_of_room(),
+            applied,
+            level: LEVEL,
+            spare: Some(self.conduct.spare()),
+        }
     }
 
     /// Whether this member leads others that answer.

@@ -43,7 +43,7 @@
 //! node is refused by [`Store::open`] with an [`OpenError`] that names it and says what to do, and so is a damaged one.
 //!
 //! Before a disk is full the store takes no more data, so that votes and deletions always have room, and a leader lets a
-//! member with more room lead: see `room` and `conduct`.
+//! member with more room lead: see `room`, `store::admission` and `store::cleanup`.
 //!
 //! A committed *command* that cannot be applied is its own fault, and does not stop the node: it is passed over, kept
 //! in quarantine, logged as an error, and counted by [`Store::quarantined`]. The module `quarantine` says why nodes of
@@ -74,10 +74,13 @@ mod apply;
 pub mod backup;
 mod behalf;
 mod candidacy;
+mod chunked;
 mod conduct;
 mod copies;
+mod cost;
 mod db;
 mod db_error;
+mod demand;
 mod elections;
 mod engine;
 mod error;
@@ -97,6 +100,7 @@ mod proposer;
 mod quarantine;
 mod read;
 mod recent;
+mod reclaim;
 mod records;
 mod recover;
 mod room;

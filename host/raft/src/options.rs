@@ -29,6 +29,8 @@ pub struct RaftOptions {
     pub propose_timeout: Duration,
     /// How long [`shutdown`](crate::Store::shutdown) and the start wait. Default: 10 s.
     pub grace: Duration,
+    /// How long an upload may make no progress before its chunks are removed; up to twice as long passes. Default: 60 s.
+    pub upload_timeout: Duration,
     /// Whether an empty file starts a cluster of one with this node as its voter. A node that joins an
     /// existing cluster must not. Default: true.
     pub bootstrap: bool,
@@ -44,6 +46,7 @@ impl Default for RaftOptions {
             keep_entries: 1_000,
             propose_timeout: Duration::from_secs(10),
             grace: Duration::from_secs(10),
+            upload_timeout: Duration::from_secs(60),
             bootstrap: true,
         }
     }

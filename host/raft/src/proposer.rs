@@ -112,10 +112,13 @@ impl Crowd {
 
 /// How many of the first go into one entry.
 fn portion(waiting: &[Proposal]) -> usize {
+    if waiting.first().is_some_and(|proposal| proposal.command.fills_a_page()) {
+        return 1;
+    }
     let mut bytes = 0;
     let fitting = waiting.iter().take_while(|proposal| {
         bytes += proposal.command.size();
-        bytes <= MOST_BYTES
+        bytes <= MOST_BYTES && !proposal.command.fills_a_page()
     });
     fitting.count().max(1)
 }

@@ -1,5 +1,6 @@
 //! Reading rows from the file: what nobody keeps in memory.
 
+use crate::chunked::joined_row;
 use crate::db::{Db, DbError, TxnError, blocking, decode};
 use crate::late::Waiting;
 use crate::rows::{LatestRows, change_of};
@@ -84,7 +85,11 @@ impl Store {
 
 fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
     let row = db.row(&row_key(key))?.map(|value| decode(&value, || format!("row {key:?}")));
-    row.transpose().map_err(|error| db.name(error))
+    match row.transpose().map_err(|error| db.name(error))? {
+        // Again, at one moment with its chunks.
+        Some(Row::Chunked(_)) => db.rows(|rows| joined_row(rows, key)),
+        row => Ok(row),
+    }
 }
 
 /// The `wanted` records of `config`, counted from the newest. Of those that were appended no others are read.

@@ -4,10 +4,11 @@ use crate::db_error::TxnError;
 use crate::late::{Applying, Layer, Waiting};
 use crate::records::AppliedRecord;
 use crate::tables::{
-    FORMAT, ROWS, instances_of, meta, overlays_of, parse_row_key, past_places, row_key, since_level_1,
-    since_level_3, since_level_4,
+    FORMAT, ROWS, instances_of, meta, overlays_of, parse_row_key, past_of, past_places, row_key,
+    since_level_1, since_level_3, since_level_4, since_level_6,
 };
 use crate::values::{decode, encode, put_meta};
+use muster_core::config::ConfigKey;
 use muster_core::ids::ServiceKey;
 use muster_core::persist::{Change, Command, Reply, Row, RowKey, Rows, apply};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table, WriteTransaction};
@@ -65,6 +66,10 @@ impl Rows for LatestRows<'_> {
 
     fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, TxnError> {
         there(self.keys(&past_places(self.waiting.oldest_past))?, most)
+    }
+
+    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, TxnError> {
+        there(self.keys(&past_of(config))?, most)
     }
 }
 
@@ -214,6 +219,10 @@ impl Rows for OpenRows<'_> {
         }
         Ok(found)
     }
+
+    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, TxnError> {
+        self.keys_in(&past_of(config), most)
+    }
 }
 
 /// The highest level of the commands that made the rows, as far as can be told from them.
@@ -223,6 +232,7 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
         Ok::<_, TxnError>(rows.range::<&[u8]>(from.start.as_slice()..)?.next().transpose()?.is_some())
     };
     Ok(match () {
+        () if holds(since_level_6())? => 6,
         () if appends(&rows)? => 5,
         () if holds(since_level_4())? || rows.get(row_key(&RowKey::Labels).as_slice())?.is_some() => 4,
         () if holds(since_level_3())? => 3,

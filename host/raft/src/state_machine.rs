@@ -153,7 +153,10 @@ pub(crate) struct SnapshotBuilder {
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let view = self.view.take();
-        if self.conduct.is_short_of_room() {
+        let conduct = self.conduct.clone();
+        let fits =
+            blocking(&self.db, move |db| conduct.snapshot_fits(db.bytes(), || Ok(db.contents()?.rows))).await;
+        if !fits.map_err(|error| StorageIOError::write_snapshot(None, any(&error)))? {
             // A copy of all rows is what the disk cannot take now. Raft goes on with the one that it has.
             let current = blocking(&self.db, |db| snapshot::current(db)).await;
             let current = current.map_err(|error| StorageIOError::read_snapshot(None, any(&error)))?;

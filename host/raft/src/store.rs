@@ -1,5 +1,8 @@
 //! The handle: opening, writing, asking how it is, closing.
 
+mod abandoned;
+mod admission;
+mod cleanup;
 mod loaded;
 mod standing;
 mod status;
@@ -142,6 +145,8 @@ impl Store {
             let keepers = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
                 tokio::spawn(supervisor::keep(Arc::downgrade(&store.0))),
+                tokio::spawn(abandoned::collect(Arc::downgrade(&store.0))),
+                tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
             ];
             *store.keepers() = keepers;
             Ok((store, rows))
@@ -303,7 +308,7 @@ impl Store {
     pub(crate) async fn attempt(&self, command: EncodedCommand) -> Result<Written, ProposeError> {
         let patience = if command.is_urgent() { Duration::ZERO } else { WORD_MOST };
         self.all_know(command.level(), patience).await?;
-        self.is_fit_for(&command)?;
+        let _reservation = self.admit_write(&command).await?;
         let engine = self.0.engine.load_full();
         if conduct::deserted(&engine.metrics.borrow()) {
             return Err(ProposeError::NoLeader);
@@ -316,22 +321,6 @@ impl Store {
         answer.await.unwrap_or_else(|_| {
             Err(ProposeError::Storage { reason: "the write was given up without an answer".into() })
         })
-    }
-
-    /// Whether this node can write `command`, if it leads.
-    fn is_fit_for(&self, command: &EncodedCommand) -> Result<(), ProposeError> {
-        if self.0.parts.conduct.is_leaving() {
-            // the next one is about to lead, if it has all entries
-            return Err(ProposeError::NoLeader);
-        }
-        match self.can_grow() {
-            Err(ProposeError::Full { .. } | ProposeError::NoLeader)
-                if command.is_little() && self.0.parts.conduct.has_room_for(command.size()) =>
-            {
-                Ok(())
-            }
-            answer => answer,
-        }
     }
 
     /// Whether this node can take more data, if it leads.

@@ -87,6 +87,8 @@ const AUDIT_ENDS: u8 = 15;
 const TURN: u8 = 16;
 const TURN_ENDS: u8 = 17;
 const QUOTA: u8 = 18;
+const UPLOAD: u8 = 19;
+const CHUNK: u8 = 20;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -132,6 +134,8 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Quota(Scope::Cluster) => vec![QUOTA, OF_CLUSTER],
         RowKey::Quota(Scope::Group(group)) => with_part(vec![QUOTA, OF_GROUP], group),
         RowKey::Quota(Scope::Namespace(id)) => with_part(vec![QUOTA, OF_NAMESPACE], id),
+        RowKey::Upload(id) => of_number(UPLOAD, *id),
+        RowKey::Chunk(id, number) => with_number(of_number(CHUNK, *id), (*number).into()),
     }
 }
 
@@ -184,6 +188,11 @@ pub(crate) fn since_level_4() -> RangeFrom<Vec<u8>> {
     vec![TURN]..
 }
 
+/// What was written by commands of level 6.
+pub(crate) fn since_level_6() -> RangeFrom<Vec<u8>> {
+    vec![UPLOAD]..
+}
+
 /// Where the instance rows of `service` are.
 pub(crate) fn instances_of(service: &ServiceKey) -> Range<Vec<u8>> {
     all_below(of_service(INSTANCE, service))
@@ -217,6 +226,8 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         TURN => RowKey::Turn(take_number(&mut rest)?),
         TURN_ENDS => RowKey::TurnEnds,
         QUOTA => RowKey::Quota(take_scope(&mut rest)?),
+        UPLOAD => RowKey::Upload(take_number(&mut rest)?),
+        CHUNK => RowKey::Chunk(take_number(&mut rest)?, take_number(&mut rest)?.try_into().ok()?),
         _ => return None,
     };
     rest.is_empty().then_some(key)
@@ -373,6 +384,8 @@ mod tests {
             Just(RowKey::Quota(Scope::Cluster)),
             part().prop_map(|group| RowKey::Quota(Scope::Group(group))),
             part().prop_map(|id| RowKey::Quota(Scope::Namespace(id))),
+            any::<u64>().prop_map(RowKey::Upload),
+            (0..3_u64, any::<u32>()).prop_map(|(id, number)| RowKey::Chunk(id, number)),
         ]
     }
 

@@ -48,10 +48,23 @@ pub(crate) struct Applied {
 }
 
 /// What changes the rows; none where only an entry of the record is written.
-fn inner(command: &Command) -> Option<&Command> {
+pub(crate) fn inner(command: &Command) -> Option<&Command> {
     match command {
         Command::Recorded(recorded) | Command::Turned(recorded) => recorded.command.as_ref(),
         command => Some(command),
+    }
+}
+
+/// The level of the variant of [`Command`] that has this name.
+fn level_of(kind: Option<&str>) -> u32 {
+    match kind {
+        Some("Config" | "Namespace") => 1,
+        Some("LaterConfig" | "Piece") => 2,
+        Some("Access" | "Recorded") => 3,
+        Some("Turned" | "SetLabels" | "SetQuota") => 4,
+        Some("AppendPast") => 5,
+        Some("Upload" | "ChunkedConfig") => 6,
+        _ => 0,
     }
 }
 
@@ -88,17 +101,6 @@ impl EncodedCommand {
         serde_json::from_str(self.0.get())
     }
 
-    /// Whether it takes back what is there, or changes no more than a word of it: such commands are carried out also
-    /// where there is no room for more data.
-    pub(crate) fn is_little(&self) -> bool {
-        use Command::{DeleteService, DeregisterInstance, SetHealth, SetSwitch};
-        let command = self.decode();
-        matches!(
-            command.as_ref().ok().and_then(inner),
-            Some(DeregisterInstance { .. } | DeleteService { .. } | SetHealth { .. } | SetSwitch { .. })
-        )
-    }
-
     /// Whether it must not wait for members that were not heard yet: a turn of health is rather written without its entry, and
     /// a configuration in the older way.
     pub(crate) fn is_urgent(&self) -> bool {
@@ -112,14 +114,16 @@ impl EncodedCommand {
 
     /// [`Command::level`], without decoding it: a text may be large.
     pub(crate) fn level(&self) -> u32 {
-        match self.kind() {
-            Some("Config" | "Namespace") => 1,
-            Some("LaterConfig" | "Piece") => 2,
-            Some("Access" | "Recorded") => 3,
-            Some("Turned" | "SetLabels" | "SetQuota") => 4,
-            Some("AppendPast") => 5,
-            _ => 0,
-        }
+        let kind = self.kind();
+        // No string contains this, because its quotes would be escaped.
+        let recorded =
+            (kind == Some("Recorded")).then(|| self.text().split_once(r#","command":{""#)).flatten();
+        level_of(kind).max(level_of(recorded.and_then(|(_, command)| command.split('"').next())))
+    }
+
+    /// Whether it is made to fill a page of the log by itself.
+    pub(crate) fn fills_a_page(&self) -> bool {
+        matches!(self.kind(), Some("Upload" | "Piece"))
     }
 
     /// As it is in the log.
@@ -174,9 +178,11 @@ mod tests {
         let namespace = Command::Namespace { id: "Config".into(), act: NamespaceAct::Delete };
         let piece = Command::Piece { place: "1".into(), number: 0, text: "x".into() };
         let recorded = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(register(1.0)) }));
-        assert!(!EncodedCommand::new(&recorded).unwrap().is_little());
         let turned = Command::Turned(Box::new(Recorded { entry: entry(), command: Some(register(1.0)) }));
-        for command in [register(1.0), namespace, piece, recorded, turned, Command::AppendPast] {
+        let upload = Command::Upload(muster_core::persist::UploadAct::Abort { id: 1 });
+        let wrapped = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(upload.clone()) }));
+        assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "a record does not hide its command");
+        for command in [register(1.0), namespace, piece, recorded, turned, Command::AppendPast, upload] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), command.level());
         }
     }

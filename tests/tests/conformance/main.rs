@@ -12,6 +12,7 @@ mod access_rights;
 mod beats;
 mod common;
 mod config;
+mod config_disk;
 mod config_fuzzy;
 mod config_guards;
 mod config_listen;

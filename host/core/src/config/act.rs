@@ -53,6 +53,25 @@ pub enum Act {
         /// as above
         only_if: Option<String>,
     },
+    /// the same with content that was uploaded in chunks
+    Commit {
+        /// id of the upload
+        upload: u64,
+        /// of the content
+        md5: Md5,
+        /// what is said of it
+        given: Box<Given>,
+        /// whom it is for; none for everybody
+        gray: Option<GrayRule>,
+        /// as above
+        only_if: Option<String>,
+    },
+    /// [`Act::Remove`] for a full disk: it writes no history record, and removes those of the configuration. A long history takes
+    /// several commands; all but the last get [`Reply::NotEmpty`](crate::persist::Reply) and leave the version in place.
+    Purge {
+        /// the name of the gray version
+        gray: Option<String>,
+    },
     /// no text any more, for everybody or for those of a gray version
     Remove {
         /// the name of the gray version

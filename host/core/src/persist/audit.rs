@@ -125,6 +125,8 @@ fn name(key: &RowKey) -> Option<String> {
         | RowKey::PastText(_)
         | RowKey::PastPlace(_)
         | RowKey::ConfigCounters
+        | RowKey::Upload(_)
+        | RowKey::Chunk(..)
         | RowKey::Audit(_)
         | RowKey::AuditEnds
         | RowKey::Turn(_)

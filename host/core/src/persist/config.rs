@@ -1,7 +1,7 @@
 //! What publishing, removing and declaring does to the rows.
 
 use super::past::Journal;
-use super::{Change, Command, Reply, Row, RowKey, Rows, put, remove};
+use super::{Change, Chunks, Command, Reply, Row, RowKey, Rows, put, remove, upload};
 use crate::config::{
     Act, Config, ConfigKey, Edit, Given, Gray, GrayRule, MOST_GRAY, Md5, NamespaceAct, Notes, Operation,
     Version,
@@ -10,95 +10,186 @@ use crate::config::{
 impl Edit {
     /// The command that does it, for the oldest release that can.
     pub fn command(self) -> Command {
-        let is_later =
-            matches!(&self.act, Act::Gather { .. } | Act::Publish { gray: Some(GrayRule::Labels(_)), .. });
-        if is_later { Command::LaterConfig(Box::new(self)) } else { Command::Config(Box::new(self)) }
+        let command = match &self.act {
+            Act::Commit { .. } | Act::Purge { .. } => Command::ChunkedConfig,
+            Act::Gather { .. } | Act::Publish { gray: Some(GrayRule::Labels(_)), .. } => Command::LaterConfig,
+            Act::Publish { .. } | Act::Remove { .. } => Command::Config,
+        };
+        command(Box::new(self))
     }
 }
 
 type Changes = (Reply, Vec<Change>);
 
+/// What the acts that publish have in common.
+struct Publication<'a> {
+    md5: Md5,
+    given: &'a Given,
+    gray: Option<&'a GrayRule>,
+    only_if: Option<&'a str>,
+}
+
+impl<'a> Publication<'a> {
+    fn new(md5: Md5, given: &'a Given, gray: &'a Option<GrayRule>, only_if: &'a Option<String>) -> Self {
+        Self { md5, given, gray: gray.as_ref(), only_if: only_if.as_deref() }
+    }
+}
+
 /// What `edit` does to `rows`.
 pub(super) fn edit<R: Rows>(rows: &R, edit: &Edit) -> Result<Changes, R::Error> {
-    let key = RowKey::Config(edit.key.clone());
-    let config = match rows.get(&key)? {
-        Some(Row::Config(config)) => Some(config),
-        _ => None,
-    };
     match &edit.act {
         Act::Publish { text, md5, given, gray, only_if } => {
-            let name = gray.as_ref().map(GrayRule::name).unwrap_or_default();
-            let before = config.as_ref().and_then(|config| version(config, &name));
-            if let (Some(wanted), Some(before)) = (only_if, before)
-                && *wanted != before.md5.to_string()
-            {
-                return Ok((Reply::Conflict, Vec::new()));
-            }
-            if gray.is_some()
-                && before.is_none()
-                && config.as_ref().is_some_and(|c| c.gray.len() >= MOST_GRAY)
-            {
-                return Ok((Reply::TooMany, Vec::new()));
-            }
-            let new = published(edit, before, given, *md5, text.len() as u64);
-            let mut journal = Journal::read(rows)?;
-            let mut config = config.unwrap_or_else(|| {
-                let (id, created) = (journal.draw(), edit.at);
-                Box::new(Config { id, created, formal: None, gray: [].into(), appended: Vec::new() })
-            });
-            let before = match gray {
-                Some(rule) => {
-                    let gray = Gray { rule: rule.clone(), version: new.clone() };
-                    config.gray.insert(name.as_str().into(), gray).map(|gray| gray.version)
-                }
-                None => config.formal.replace(new.clone()),
-            };
-            let (operation, kept, past) = match before {
-                None => (Operation::Insert, new, text.clone()),
-                Some(before) => (Operation::Update, before, text_of(rows, &edit.key, &name)?),
-            };
-            journal.note(edit, operation, &mut config, (kept, gray.clone()), past);
-            let mut changes = journal.write(rows, edit.keep)?;
-            changes.push(put(key, Row::Config(config)));
-            changes.push(put(RowKey::ConfigText(edit.key.clone(), name), Row::Text(text.clone())));
-            Ok((Reply::Done, changes))
+            let publication = Publication::new(*md5, given, gray, only_if);
+            publish(rows, edit, &publication, text.len() as u64, Row::Text(text.clone()))
         }
         Act::Gather { pieces, md5, given, gray, only_if } => {
             let Some(text) = pieces.gathered(rows)? else { return Ok((Reply::Torn, Vec::new())) };
-            let (md5, given, gray, only_if) = (*md5, given.clone(), gray.clone(), only_if.clone());
-            let act = Act::Publish { text, md5, given, gray, only_if };
-            let (reply, mut changes) = self::edit(rows, &Edit { act, ..edit.clone() })?;
+            let publication = Publication::new(*md5, given, gray, only_if);
+            let (reply, mut changes) = publish(rows, edit, &publication, text.len() as u64, Row::Text(text))?;
             changes.extend(pieces.keys().map(remove));
             Ok((reply, changes))
         }
-        Act::Remove { gray } => {
-            let name = gray.clone().unwrap_or_default();
-            let Some(mut config) = config else { return Ok((Reply::Done, Vec::new())) };
-            let Some(before) = version(&config, &name).cloned() else { return Ok((Reply::Done, Vec::new())) };
-            let rule = config.gray.remove(name.as_str()).map(|gray| gray.rule);
-            if rule.is_none() {
-                config.formal = None;
-            }
-            let mut journal = Journal::read(rows)?;
-            let past = text_of(rows, &edit.key, &name)?;
-            journal.note(edit, Operation::Delete, &mut config, (before, rule), past);
-            let mut changes = journal.write(rows, edit.keep)?;
-            changes.push(remove(RowKey::ConfigText(edit.key.clone(), name)));
-            let is_empty = config.formal.is_none() && config.gray.is_empty();
-            changes.push(if is_empty { remove(key) } else { put(key, Row::Config(config)) });
-            Ok((Reply::Done, changes))
+        Act::Commit { upload, md5, given, gray, only_if } => {
+            commit(rows, edit, &Publication::new(*md5, given, gray, only_if), *upload)
         }
+        Act::Remove { gray } => delete(rows, edit, gray.as_deref().unwrap_or_default()),
+        Act::Purge { gray } => purge(rows, &edit.key, gray.as_deref().unwrap_or_default()),
     }
+}
+
+fn config_of<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>, R::Error> {
+    Ok(match rows.get(&RowKey::Config(key.clone()))? {
+        Some(Row::Config(config)) => Some(config),
+        _ => None,
+    })
+}
+
+/// Publishes `content`, of `size` bytes.
+fn publish<R: Rows>(
+    rows: &R,
+    edit: &Edit,
+    &Publication { md5, given, gray, only_if }: &Publication<'_>,
+    size: u64,
+    content: Row,
+) -> Result<Changes, R::Error> {
+    let config = config_of(rows, &edit.key)?;
+    let name = gray.map(GrayRule::name).unwrap_or_default();
+    let before = config.as_ref().and_then(|config| version(config, &name));
+    if let (Some(wanted), Some(before)) = (only_if, before)
+        && wanted != before.md5.to_string()
+    {
+        return Ok((Reply::Conflict, Vec::new()));
+    }
+    if gray.is_some() && before.is_none() && config.as_ref().is_some_and(|c| c.gray.len() >= MOST_GRAY) {
+        return Ok((Reply::TooMany, Vec::new()));
+    }
+    let new = published(edit, before, given, md5, size);
+    let mut journal = Journal::read(rows)?;
+    let mut config = config.unwrap_or_else(|| {
+        let (id, created) = (journal.draw(), edit.at);
+        Box::new(Config { id, created, formal: None, gray: [].into(), appended: Vec::new() })
+    });
+    let before = match gray {
+        Some(rule) => {
+            let gray = Gray { rule: rule.clone(), version: new.clone() };
+            config.gray.insert(name.as_str().into(), gray).map(|gray| gray.version)
+        }
+        None => config.formal.replace(new.clone()),
+    };
+    let (operation, kept, past) = match (before, &content) {
+        (None, Row::Chunked(chunks)) => {
+            (Operation::Insert, new, Row::Chunked(Chunks { shared: true, ..*chunks }))
+        }
+        (None, _) => (Operation::Insert, new, content.clone()),
+        (Some(before), _) => (Operation::Update, before, content_of(rows, &edit.key, &name)?),
+    };
+    journal.note(edit, operation, &mut config, (kept, gray.cloned()), past);
+    let mut changes = journal.write(rows, edit.keep)?;
+    changes.push(put(RowKey::Config(edit.key.clone()), Row::Config(config)));
+    changes.push(put(RowKey::ConfigText(edit.key.clone(), name), content));
+    Ok((Reply::Done, changes))
+}
+
+/// Publishes the upload `id`, or aborts it if that is refused.
+fn commit<R: Rows>(
+    rows: &R,
+    edit: &Edit,
+    publication: &Publication<'_>,
+    id: u64,
+) -> Result<Changes, R::Error> {
+    let Some(pending) = upload::pending(rows, id)? else { return Ok((Reply::Torn, Vec::new())) };
+    let (reply, mut changes) = if pending.received == pending.chunks {
+        publish(rows, edit, publication, pending.bytes, Row::Chunked(pending.reference(id)))?
+    } else {
+        (Reply::Torn, Vec::new())
+    };
+    if reply != Reply::Done {
+        return Ok((reply, upload::abort(id, pending)));
+    }
+    changes.push(remove(RowKey::Upload(id)));
+    Ok((reply, changes))
+}
+
+fn delete<R: Rows>(rows: &R, edit: &Edit, gray: &str) -> Result<Changes, R::Error> {
+    let Some(mut config) = config_of(rows, &edit.key)? else { return Ok((Reply::Done, Vec::new())) };
+    let Some(removed) = take_version(&mut config, gray) else { return Ok((Reply::Done, Vec::new())) };
+    let mut journal = Journal::read(rows)?;
+    journal.note(edit, Operation::Delete, &mut config, removed, content_of(rows, &edit.key, gray)?);
+    let mut changes = journal.write(rows, edit.keep)?;
+    changes.push(remove(RowKey::ConfigText(edit.key.clone(), gray.to_owned())));
+    changes.push(remainder(&edit.key, config));
+    Ok((Reply::Done, changes))
+}
+
+fn purge<R: Rows>(rows: &R, key: &ConfigKey, gray: &str) -> Result<Changes, R::Error> {
+    let config = config_of(rows, key)?;
+    // A configuration that was deleted earlier may still have a history. One that exists keeps it unless it loses a version.
+    let is_wanted = match &config {
+        Some(config) => version(config, gray).is_some(),
+        None => gray.is_empty() && !rows.past_of(key, 1)?.is_empty(),
+    };
+    if !is_wanted {
+        return Ok((Reply::Done, Vec::new()));
+    }
+    let mut journal = Journal::read(rows)?;
+    let is_complete = journal.purge(rows, key, config.as_ref().map_or(&[], |config| &config.appended))?;
+    let mut changes = journal.into_changes();
+    if !is_complete {
+        return Ok((Reply::NotEmpty, changes));
+    }
+    if let Some(mut config) = config
+        && let Some((version, _)) = take_version(&mut config, gray)
+    {
+        config.appended.clear();
+        let content = RowKey::ConfigText(key.clone(), gray.to_owned());
+        changes.extend(upload::remove_content(rows, content, version.size)?);
+        changes.push(remainder(key, config));
+    }
+    Ok((Reply::Done, changes))
+}
+
+fn take_version(config: &mut Config, gray: &str) -> Option<(Version, Option<GrayRule>)> {
+    if gray.is_empty() {
+        config.formal.take().map(|version| (version, None))
+    } else {
+        config.gray.remove(gray).map(|gray| (gray.version, Some(gray.rule)))
+    }
+}
+
+/// Writes what is left of a configuration, or removes it with its last version.
+fn remainder(key: &ConfigKey, config: Box<Config>) -> Change {
+    let is_empty = config.formal.is_none() && config.gray.is_empty();
+    Change { key: RowKey::Config(key.clone()), row: (!is_empty).then_some(Row::Config(config)) }
 }
 
 fn version<'a>(config: &'a Config, gray: &str) -> Option<&'a Version> {
     if gray.is_empty() { config.formal.as_ref() } else { config.gray.get(gray).map(|gray| &gray.version) }
 }
 
-fn text_of<R: Rows>(rows: &R, key: &ConfigKey, gray: &str) -> Result<String, R::Error> {
+fn content_of<R: Rows>(rows: &R, key: &ConfigKey, gray: &str) -> Result<Row, R::Error> {
     Ok(match rows.get(&RowKey::ConfigText(key.clone(), gray.to_owned()))? {
-        Some(Row::Text(text)) => text,
-        _ => String::new(),
+        Some(content @ (Row::Text(_) | Row::Chunked(_))) => content,
+        _ => Row::Text(String::new()),
     })
 }
 
@@ -138,7 +229,7 @@ pub(super) fn namespace<R: Rows>(rows: &R, id: &str, act: &NamespaceAct) -> Resu
 mod tests {
     use super::*;
     use crate::config::{Keep, Kind, Namespace, Pieces};
-    use crate::persist::{MemoryRows, PIECE, describe};
+    use crate::persist::{MAX_INLINE, MemoryRows, describe, split};
     use crate::time::Millis;
 
     const KEEP: Keep = Keep { since: Millis(0), bytes: u64::MAX };
@@ -297,8 +388,8 @@ mod tests {
 
     #[test]
     fn a_text_that_was_sent_ahead_is_published_as_one() {
-        let (mut rows, text) = (MemoryRows::default(), "\u{1F600}x".repeat(PIECE / 2));
-        let (pieces, commands) = Pieces::of("1-0".into(), 7, &text);
+        let (mut rows, text) = (MemoryRows::default(), "\u{1F600}x".repeat(MAX_INLINE / 2));
+        let (pieces, commands) = Pieces::of("1-0".into(), 7, &split(&text));
         assert!(commands.len() > 2 && commands.iter().all(|command| command.level() == 2));
         let gather =
             Act::Gather { pieces, md5: md5(&text), given: Box::default(), gray: None, only_if: None };
@@ -308,10 +399,10 @@ mod tests {
         commands.iter().for_each(|command| assert_eq!(rows.run(command).0, Reply::Done));
         // a piece of another text came late
         let mut torn = rows.clone();
-        torn.run(&Pieces::of("1-0".into(), 6, "late").1[0]);
+        torn.run(&Pieces::of("1-0".into(), 6, &["late"]).1[0]);
         assert_eq!(torn.run(&publish).0, Reply::Torn);
         assert_eq!(rows.run(&publish).0, Reply::Done);
-        assert_eq!(text_of(&rows, &key(), ""), Ok(text));
+        assert_eq!(content_of(&rows, &key(), ""), Ok(Row::Text(text)));
         let left = rows.0.keys().filter(|row| matches!(row, RowKey::ConfigText(..)));
         assert_eq!(left.count(), 1, "the pieces are gone");
     }

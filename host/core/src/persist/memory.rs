@@ -1,6 +1,7 @@
 //! Rows without a store.
 
 use super::{Change, Command, Reply, Row, RowKey, Rows, apply};
+use crate::config::ConfigKey;
 use crate::ids::ServiceKey;
 use std::collections::BTreeMap;
 
@@ -41,6 +42,11 @@ impl Rows for MemoryRows {
 
     fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, Self::Error> {
         let all = RowKey::PastPlace(0)..=RowKey::PastPlace(u64::MAX);
+        Ok(self.0.range(all).map(|(key, _)| key.clone()).take(most).collect())
+    }
+
+    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, Self::Error> {
+        let all = RowKey::Past(config.clone(), 0)..=RowKey::Past(config.clone(), u64::MAX);
         Ok(self.0.range(all).map(|(key, _)| key.clone()).take(most).collect())
     }
 }

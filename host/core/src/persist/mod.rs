@@ -13,10 +13,11 @@ mod memory;
 mod naming;
 mod past;
 mod pieces;
+mod upload;
 
 pub use audit::{Recorded, describe};
 pub use memory::MemoryRows;
-pub use pieces::PIECE;
+pub use upload::{CHUNK_PAGE, Chunks, MAX_INLINE, Upload, UploadAct, split};
 
 use crate::access::{AccessKey, AccessRow, Act as AccessAct};
 use crate::audit::{Book, Ends, Entry};
@@ -73,6 +74,10 @@ pub enum RowKey {
     TurnEnds,
     /// how many configurations there may be
     Quota(Scope),
+    /// an upload that is under way, by its id
+    Upload(u64),
+    /// a chunk of large content: id of its upload, and its number
+    Chunk(u64, u32),
 }
 
 /// What push filters are told of subscribers, by their network.
@@ -111,7 +116,9 @@ impl RowKey {
             | Self::PastPlace(_)
             | Self::ConfigCounters
             | Self::Namespace(_)
-            | Self::Quota(_) => Family::Config,
+            | Self::Quota(_)
+            | Self::Upload(_)
+            | Self::Chunk(..) => Family::Config,
             Self::Access(_) => Family::Access,
             Self::Audit(_) | Self::AuditEnds | Self::Turn(_) | Self::TurnEnds => Family::Audit,
         }
@@ -135,8 +142,12 @@ pub enum Row {
     Plugin(Box<Wanted>),
     /// in [`RowKey::Config`]
     Config(Box<Config>),
-    /// in [`RowKey::ConfigText`] and [`RowKey::PastText`]
+    /// in [`RowKey::ConfigText`], [`RowKey::PastText`] and [`RowKey::Chunk`]
     Text(String),
+    /// in [`RowKey::ConfigText`] and [`RowKey::PastText`], for large content
+    Chunked(Chunks),
+    /// in [`RowKey::Upload`]
+    Upload(Upload),
     /// in [`RowKey::Past`]
     Past(Box<Past>),
     /// in [`RowKey::PastPlace`]
@@ -327,12 +338,17 @@ pub enum Command {
     },
     /// From here on, most records of the past are [`Appended`].
     AppendPast,
+    /// A step of an upload of large content.
+    Upload(UploadAct),
+    /// [`Command::Config`] with an act that only releases which know chunks can apply.
+    ChunkedConfig(Box<Edit>),
 }
 
 impl Command {
     /// Which release has to be there to apply it: the level of every earlier one is 0.
     pub const fn level(&self) -> u32 {
         match self {
+            Self::Upload(_) | Self::ChunkedConfig(_) => 6,
             Self::AppendPast => 5,
             Self::Turned(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
             Self::Access(_) | Self::Recorded(_) => 3,
@@ -344,7 +360,7 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const LEVEL: u32 = 5;
+pub const LEVEL: u32 = 6;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -366,15 +382,15 @@ pub enum MetadataEdit {
     Remove(Vec<String>),
 }
 
-/// What became of a command. A refusal changes nothing, but for pieces of a text that nobody wants any more, and is as durable an
-/// answer as success.
+/// What became of a command. A refusal changes nothing, but for chunks that nobody wants any more and the progress of a
+/// purge, and is as durable an answer as success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// applied, which includes "nothing to do"
     Done,
     /// there is such a service already
     Exists,
-    /// the service still has persistent instances
+    /// the service still has persistent instances, or the configuration that is being purged still has a history
     NotEmpty,
     /// the configuration has another version than the one that was asked for
     Conflict,
@@ -416,6 +432,12 @@ pub trait Rows {
     /// # Errors
     /// The store's own.
     fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, Self::Error>;
+
+    /// Keys of the first `most` [`RowKey::Past`] rows of `config`.
+    ///
+    /// # Errors
+    /// The store's own.
+    fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, Self::Error>;
 }
 
 /// What `command` does to `rows`. The same key is never twice among the changes.
@@ -461,7 +483,10 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
         Command::SetSwitch { entry, value } => naming::switched(rows, entry, value)?,
         Command::Plugin { kind, name, act } => naming::plugin(rows, (*kind, name), act)?,
         Command::SetLabels { network, labels } => return naming::labelled(rows, network, labels.as_ref()),
-        Command::Config(edit) | Command::LaterConfig(edit) => return config::edit(rows, edit),
+        Command::Config(edit) | Command::LaterConfig(edit) | Command::ChunkedConfig(edit) => {
+            return config::edit(rows, edit);
+        }
+        Command::Upload(act) => return upload::run(rows, act),
         Command::Piece { place, number, text } => {
             vec![put(pieces::row(place, *number), Row::Text(text.clone()))]
         }

@@ -6,12 +6,18 @@
 //!
 //! Releases below level 5 know only records under names: until [`Command::AppendPast`](super::Command::AppendPast) all go there.
 
+use super::upload::remove_content;
 use super::{Change, Row, RowKey, Rows, put, remove};
-use crate::config::{Appended, Config, Counters, Edit, GrayRule, Keep, Operation, Past, PastPlace, Version};
+use crate::config::{
+    Appended, Config, ConfigKey, Counters, Edit, GrayRule, Keep, Operation, Past, PastPlace, Version,
+};
 use crate::time::Millis;
 
 /// Records that one write may forget: more than it adds, so that they become fewer.
 const FORGET: usize = 8;
+/// Records under the name of a configuration that one purge command removes, each with those appended before it. Bounds the pages
+/// that it writes on a full disk.
+const MAX_PURGED: usize = 4;
 /// Numbers that wait in the row of a configuration.
 const MOST_APPENDED: usize = 15;
 
@@ -49,25 +55,25 @@ impl Journal {
         operation: Operation,
         config: &mut Config,
         (version, rule): (Version, Option<GrayRule>),
-        text: String,
+        content: Row,
     ) {
         let (number, key, at) = (self.draw(), edit.key.clone(), edit.at);
         let gray = rule.map(|rule| (rule.name().into(), rule));
         let (user, ip) = (edit.user.clone(), edit.ip.clone());
         let past = Past { id: config.id, operation, at, user, ip, version, gray, appended: Vec::new() };
         let may_wait = operation != Operation::Delete && config.appended.len() < MOST_APPENDED;
+        let size = past.version.size;
         let (bytes, place) = if self.counters.appends && may_wait {
             config.appended.push(number);
-            (past.version.size, Row::Appended(Box::new(Appended { key, past })))
+            (size, Row::Appended(Box::new(Appended { key, past })))
         } else {
             let past = Past { appended: std::mem::take(&mut config.appended), ..past };
             self.changes.push(put(RowKey::Past(key.clone(), number), Row::Past(Box::new(past))));
-            let bytes = text.len() as u64;
+            let bytes = if let Row::Text(text) = &content { text.len() as u64 } else { size };
             (bytes, Row::PastPlace(PastPlace { key, at, bytes }))
         };
         self.counters.past_bytes = self.counters.past_bytes.saturating_add(bytes);
-        self.changes
-            .extend([put(RowKey::PastText(number), Row::Text(text)), put(RowKey::PastPlace(number), place)]);
+        self.changes.extend([put(RowKey::PastText(number), content), put(RowKey::PastPlace(number), place)]);
     }
 
     /// All changes, with those that forget what is too old or too much.
@@ -75,8 +81,49 @@ impl Journal {
         if !self.counters.oldest.is_some_and(|at| self.stays(at, keep)) {
             self.counters.oldest = self.forget(rows, keep)?.filter(|_| self.counters.appends);
         }
+        Ok(self.into_changes())
+    }
+
+    /// Removes the oldest records of the configuration `key`. Returns whether none is left under its name; then those that are
+    /// `appended` to its row are gone, too.
+    pub(super) fn purge<R: Rows>(
+        &mut self,
+        rows: &R,
+        key: &ConfigKey,
+        appended: &[u64],
+    ) -> Result<bool, R::Error> {
+        let named = rows.past_of(key, MAX_PURGED + 1)?;
+        let is_complete = named.len() <= MAX_PURGED;
+        let mut numbers = if is_complete { appended.to_vec() } else { Vec::new() };
+        for key in named.iter().take(MAX_PURGED) {
+            if let (RowKey::Past(_, number), Some(Row::Past(past))) = (key, rows.get(key)?) {
+                numbers.extend(past.appended.iter().chain([number]));
+            }
+        }
+        for number in numbers {
+            if let Some(record) = Record::read(rows, number)? {
+                self.remove(rows, record)?;
+            }
+        }
+        Ok(is_complete)
+    }
+
+    /// All changes, and no others.
+    pub(super) fn into_changes(mut self) -> Vec<Change> {
         self.changes.push(put(RowKey::ConfigCounters, Row::ConfigCounters(self.counters)));
-        Ok(self.changes)
+        self.changes
+    }
+
+    fn remove<R: Rows>(
+        &mut self,
+        rows: &R,
+        Record { number, bytes, named, .. }: Record,
+    ) -> Result<(), R::Error> {
+        self.counters.past_bytes = self.counters.past_bytes.saturating_sub(bytes);
+        self.changes.extend(named.map(remove));
+        self.changes.extend(remove_content(rows, RowKey::PastText(number), bytes)?);
+        self.changes.push(remove(RowKey::PastPlace(number)));
+        Ok(())
     }
 
     /// Whether the first record stays, which was written `at` that date.
@@ -88,17 +135,33 @@ impl Journal {
     fn forget<R: Rows>(&mut self, rows: &R, keep: Keep) -> Result<Option<Millis>, R::Error> {
         for key in rows.oldest_past(FORGET)? {
             let RowKey::PastPlace(number) = key else { continue };
-            let (at, bytes, named) = match rows.get(&key)? {
-                Some(Row::PastPlace(place)) => (place.at, place.bytes, Some(RowKey::Past(place.key, number))),
-                Some(Row::Appended(record)) => (record.past.at, record.past.version.size, None),
-                _ => continue,
-            };
-            if self.stays(at, keep) {
-                return Ok(Some(at));
+            let Some(record) = Record::read(rows, number)? else { continue };
+            if self.stays(record.at, keep) {
+                return Ok(Some(record.at));
             }
-            self.counters.past_bytes = self.counters.past_bytes.saturating_sub(bytes);
-            self.changes.extend(named.into_iter().chain([RowKey::PastText(number), key]).map(remove));
+            self.remove(rows, record)?;
         }
         Ok(None)
+    }
+}
+
+/// What it takes to remove a record.
+struct Record {
+    number: u64,
+    at: Millis,
+    /// of its content
+    bytes: u64,
+    /// its row under the name of its configuration, unless it is appended
+    named: Option<RowKey>,
+}
+
+impl Record {
+    fn read<R: Rows>(rows: &R, number: u64) -> Result<Option<Self>, R::Error> {
+        let (at, bytes, named) = match rows.get(&RowKey::PastPlace(number))? {
+            Some(Row::PastPlace(place)) => (place.at, place.bytes, Some(RowKey::Past(place.key, number))),
+            Some(Row::Appended(record)) => (record.past.at, record.past.version.size, None),
+            _ => return Ok(None),
+        };
+        Ok(Some(Self { number, at, bytes, named }))
     }
 }

@@ -1,11 +1,9 @@
-//! Long texts travel in pieces, each a write of its own: others go between them, also where a member is behind a slow line. The
-//! command that publishes the text then only names them.
+//! How large content travels while a voter's release knows no chunks (see `upload`): in pieces, each a write of its own, which the
+//! command that publishes it joins into one row.
 
 use super::{Command, Row, RowKey, Rows};
 use crate::config::{ConfigKey, Pieces};
 
-/// Bytes of the longest piece.
-pub const PIECE: usize = 128 << 10;
 /// The group that pieces wait in. No client can name it.
 const GROUP: &str = "\u{1}";
 
@@ -24,15 +22,13 @@ impl Pieces {
         (0..self.count).map(|number| self.key(number))
     }
 
-    /// The commands that send `text` ahead to `place`, and what names it afterwards.
-    pub fn of(place: String, nonce: u64, text: &str) -> (Self, Vec<Command>) {
-        let (mut pieces, mut commands, mut rest) = (Self { place, nonce, count: 0 }, Vec::new(), text);
-        while !rest.is_empty() {
-            let (piece, after) = rest.split_at(rest.floor_char_boundary(PIECE));
+    /// The commands that send `chunks` ahead to `place`, and what names them afterwards.
+    pub fn of(place: String, nonce: u64, chunks: &[&str]) -> (Self, Vec<Command>) {
+        let (mut pieces, mut commands) = (Self { place, nonce, count: 0 }, Vec::new());
+        for piece in chunks {
             let (place, text) = (pieces.place.clone(), pieces.mark() + piece);
             commands.push(Command::Piece { place, number: pieces.count, text });
             pieces.count += 1;
-            rest = after;
         }
         (pieces, commands)
     }
@@ -47,6 +43,23 @@ impl Pieces {
             }
         }
         Ok(Some(text))
+    }
+}
+
+impl RowKey {
+    /// The lowest key that a piece can have; all pieces follow it without a gap.
+    pub fn first_piece() -> Self {
+        Self::ConfigText(ConfigKey::new("", GROUP, ""), String::new())
+    }
+
+    /// Place and number, if this is the row of a piece.
+    pub fn as_piece(&self) -> Option<(&str, u32)> {
+        match self {
+            Self::ConfigText(key, number) if key.group() == GROUP => {
+                Some((key.data_id(), number.parse().ok()?))
+            }
+            _ => None,
+        }
     }
 }
 

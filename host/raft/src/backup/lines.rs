@@ -34,9 +34,13 @@ pub(crate) struct Line<'a> {
 }
 
 /// The line of the row that `change` writes; none where it removes one, and for what tokens are signed with: whoever has a backup
-/// is not to be let in by it, and a cluster that is made of one draws another.
+/// is not to be let in by it, and a cluster that is made of one draws another. Chunks and pieces have none either: content is
+/// written whole, and failed uploads are left out.
 pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
     let Some(row) = &change.row else { return Ok(None) };
+    if change.key.as_piece().is_some() {
+        return Ok(None);
+    }
     let number = |number: &u64| Some(Cow::Owned(number.to_string()));
     let (kind, of, id): (_, Of<'_>, Option<Cow<'_, str>>) = match &change.key {
         RowKey::Labels => (LABELS, Of::Nothing, None),
@@ -53,7 +57,7 @@ pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
         RowKey::PastPlace(past) => (PAST_PLACE, Of::Nothing, number(past)),
         RowKey::ConfigCounters => (CONFIG_COUNTERS, Of::Nothing, None),
         RowKey::Namespace(id) => (NAMESPACE, Of::Nothing, Some(id.into())),
-        RowKey::Access(AccessKey::Tokens) => return Ok(None),
+        RowKey::Access(AccessKey::Tokens) | RowKey::Upload(_) | RowKey::Chunk(..) => return Ok(None),
         RowKey::Access(AccessKey::Policy) => (POLICY, Of::Nothing, None),
         RowKey::Access(AccessKey::User(name)) => (USER, Of::Nothing, Some(name.into())),
         RowKey::Access(AccessKey::Role(name)) => (ROLE, Of::Nothing, Some(name.into())),
@@ -90,6 +94,9 @@ pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
         Row::Audit(value) => serde_json::value::to_raw_value(value),
         Row::AuditEnds(value) => serde_json::value::to_raw_value(value),
         Row::Quota(value) => serde_json::value::to_raw_value(value),
+        Row::Chunked(_) | Row::Upload(_) => {
+            return Err(io::Error::other("content must be joined before it is written"));
+        }
     }?;
     let (namespace, group, service, data_id) = match of {
         Of::Nothing => (None, None, None, None),

@@ -1,10 +1,10 @@
 //! Takes a backup of a store that is in use.
 
 use super::{Head, Writer};
+use crate::chunked::each_joined;
 use crate::db::{View, blocking, get_meta};
 use crate::error::ProposeError;
 use crate::records::AppliedRecord;
-use crate::rows;
 use crate::store::Store;
 use crate::tables::meta;
 use futures_util::future::BoxFuture;
@@ -83,7 +83,7 @@ impl Moment {
     /// # Errors
     /// [`BackUpError`]; the store was closed, perhaps.
     pub fn write<W: Write>(&self, writer: &mut Writer<W>) -> Result<(), BackUpError> {
-        let written = self.view.read(|txn| rows::each(txn, |row| writer.row(row)));
+        let written = self.view.read(|txn| each_joined(txn, |row| writer.row(row)));
         let written = written.map_err(|error| BackUpError::Storage { message: error.to_string() })?;
         written.map_err(BackUpError::Write)
     }

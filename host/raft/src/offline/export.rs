@@ -2,10 +2,10 @@
 
 use super::look_into;
 use crate::backup::line_of;
+use crate::chunked::each_joined;
 use crate::error::OpenError;
 use crate::log_store::log_state;
 use crate::recover::{applied_index, catch_up};
-use crate::rows;
 use muster_core::persist::Change;
 use std::io::{self, Write};
 use std::path::Path;
@@ -49,7 +49,7 @@ pub fn export(path: &Path, out: &mut dyn Write) -> Result<Exported, ExportError>
     let end = db.read(log_state).map_err(OpenError::from)?.last_log_id.map(|id| id.index);
     let mut rows = 0;
     let written = db.read(|txn| {
-        rows::each(txn, |row| {
+        each_joined(txn, |row| {
             rows += u64::from(write_row(row, out)?);
             Ok::<_, io::Error>(())
         })

@@ -9,3 +9,4 @@ mod refused;
 mod releases;
 #[path = "../support/mod.rs"]
 mod support;
+mod uploads;

@@ -1,0 +1,63 @@
+//! Accounts for the disk space that writes are about to take.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long after it has refused a write the disk counts as full, unless that write would fit again.
+const REFUSAL_MEMORY: Duration = Duration::from_secs(600);
+
+/// The disk space that writes have asked for.
+#[derive(Debug, Default)]
+pub(crate) struct Demand {
+    /// bytes of the writes that are under way
+    reserved: AtomicU64,
+    /// cost and time of the last write that did not fit
+    refused: Mutex<Option<(u64, Instant)>>,
+}
+
+/// Disk space that other writes cannot count on until this is dropped.
+pub(crate) struct Reservation<'a> {
+    demand: &'a Demand,
+    bytes: u64,
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.demand.reserved.fetch_sub(self.bytes, Ordering::AcqRel);
+    }
+}
+
+impl Demand {
+    /// Reserves `bytes` if they fit into `available` beside the other reservations.
+    pub(crate) fn reserve(&self, bytes: u64, available: u64) -> Option<Reservation<'_>> {
+        let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= available);
+        let reserved = self.reserved.fetch_update(Ordering::AcqRel, Ordering::Acquire, add);
+        reserved.ok().map(|_| Reservation { demand: self, bytes })
+    }
+
+    pub(crate) fn note_refusal(&self, bytes: u64) {
+        *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some((bytes, Instant::now()));
+    }
+
+    /// Whether a recently refused write still would not fit into `spare`.
+    pub(crate) fn is_unmet(&self, spare: u64) -> bool {
+        let refused = *self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        refused.is_some_and(|(bytes, at)| bytes > spare && at.elapsed() < REFUSAL_MEMORY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_under_way_cannot_count_on_the_same_space() {
+        let demand = Demand::default();
+        let first = demand.reserve(60, 100).unwrap();
+        assert!(demand.reserve(60, 100).is_none() && demand.reserve(40, 100).is_some());
+        drop(first);
+        assert!(demand.reserve(100, 100).is_some());
+    }
+}

@@ -1,0 +1,89 @@
+//! Returns the space of deleted data to the file system when the disk is nearly full.
+//!
+//! Deleting rows frees nothing by itself: their pages stay in the data file, and their content in the log and in the snapshot. So
+//! the file is compacted, and a new snapshot replaces the old one and the log where it is smaller than both.
+
+use crate::db::{DbError, blocking};
+use crate::reclaim::Contents;
+use crate::store::{Shared, Store};
+use std::sync::Weak;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Bytes above the reserve below which the disk is nearly full: about what the largest configuration takes.
+const LOW: u64 = 64 << 20;
+/// Time between two rounds: [`PAUSE_FACTOR`] times as long as the last round took, within these bounds.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const PAUSE_FACTOR: u32 = 5;
+/// A step must free this many bytes, and this fraction of the file.
+const MIN_GAIN: (u64, u64) = (1 << 20, 20);
+/// Time for Raft to purge the log.
+const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Until the store is shut down.
+pub(super) async fn run(shared: Weak<Shared>) {
+    let (mut cleaned, mut pause, mut fragmented) = (None, PAUSE.0, 0);
+    loop {
+        sleep(pause).await;
+        pause = PAUSE.0;
+        let Some(store) = shared.upgrade().map(Store) else { return };
+        let applied = store.status().last_applied;
+        if store.0.parts.conduct.spare() >= LOW || applied == cleaned || store.0.fault.load().is_some() {
+            continue;
+        }
+        let began = Instant::now();
+        match store.clean_up(&mut fragmented).await {
+            Ok(true) => cleaned = applied,
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%error, "failed to free disk space; retrying"),
+        }
+        pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1);
+    }
+}
+
+impl Store {
+    /// Returns whether everything was done. `fragmented`: unused bytes that the last compaction could not free.
+    async fn clean_up(&self, fragmented: &mut u64) -> Result<bool, DbError> {
+        if !self.compact(fragmented).await? {
+            return Ok(false);
+        }
+        let Contents { rows, log, snapshot } = blocking(&self.0.parts.db, |db| db.contents()).await?;
+        if rows + self.min_gain() > log + snapshot || !self.0.parts.conduct.decide_on_snapshot(rows) {
+            return Ok(true);
+        }
+        if let Err(error) = self.snapshot_now().await {
+            tracing::warn!(%error, "failed to free disk space with a snapshot; retrying");
+            return Ok(false);
+        }
+        let (engine, Some(covered)) = (self.0.engine.load_full(), self.status().snapshot_index) else {
+            return Ok(false);
+        };
+        let mut metrics = engine.metrics.clone();
+        let purged = metrics.wait_for(|metrics| metrics.purged.is_some_and(|id| id.index >= covered));
+        let is_purged = engine.raft.trigger().purge_log(covered).await.is_ok()
+            && timeout(PURGE_TIMEOUT, purged).await.is_ok_and(|waited| waited.is_ok());
+        Ok(self.compact(fragmented).await? && is_purged)
+    }
+
+    /// Compacts the file if that is worth it. Returns false if it has to be tried again.
+    async fn compact(&self, fragmented: &mut u64) -> Result<bool, DbError> {
+        let db = &self.0.parts.db;
+        let unused = blocking(db, |db| db.unused()).await?;
+        *fragmented = unused.min(*fragmented);
+        if unused < *fragmented + self.min_gain() {
+            return Ok(true);
+        }
+        let before = db.disk_usage();
+        if !blocking(db, |db| db.compact()).await? {
+            return Ok(false);
+        }
+        let freed = before.saturating_sub(db.disk_usage());
+        *fragmented = unused.saturating_sub(freed);
+        tracing::info!(freed, "the disk is nearly full; compacted the data file");
+        Ok(true)
+    }
+
+    fn min_gain(&self) -> u64 {
+        MIN_GAIN.0.max(self.0.parts.db.disk_usage() / MIN_GAIN.1)
+    }
+}

@@ -1,0 +1,67 @@
+//! Large content: it is read and backed up whole, and what a failed upload leaves goes away.
+
+use crate::support::{Node, options};
+use muster_core::Millis;
+use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5, Pieces};
+use muster_core::persist::{Command, Reply, Row, RowKey, UploadAct, split};
+use muster_raft::backup::Writer;
+use muster_raft::{RaftOptions, Store};
+use std::time::Duration;
+
+fn key() -> ConfigKey {
+    ConfigKey::new("", "G", "large")
+}
+
+async fn upload(store: &Store, id: u64, content: &str) {
+    let chunks = split(content);
+    let begin = UploadAct::Begin {
+        id,
+        chunks: chunks.len().try_into().expect("few chunks"),
+        bytes: content.len() as u64,
+    };
+    let chunks = (0..).zip(chunks).map(|(number, text)| UploadAct::Chunk { id, number, text: text.into() });
+    for act in [begin].into_iter().chain(chunks) {
+        assert_eq!(store.propose(Command::Upload(act)).await.expect("it is written"), Reply::Done);
+    }
+}
+
+#[tokio::test]
+async fn failed_uploads_are_in_no_backup_and_are_collected() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("muster.redb");
+    let node = Node::open(RaftOptions { upload_timeout: Duration::from_secs(3_600), ..options(&path) }).await;
+    let (published, failed) = ("published ".repeat(30_000), "failed ".repeat(30_000));
+    upload(&node.store, 1, &published).await;
+    let act = Act::Commit { upload: 1, md5: Md5([1; 16]), given: Box::default(), gray: None, only_if: None };
+    let keep = Keep { since: Millis(0), bytes: u64::MAX };
+    let commit = Edit { key: key(), act, at: Millis(1), user: None, ip: "".into(), keep }.command();
+    assert_eq!(node.store.propose(commit).await.unwrap(), Reply::Done);
+    upload(&node.store, 2, &failed).await;
+    for piece in Pieces::of("7-0".into(), 3, &split(&failed)).1 {
+        node.store.propose(piece).await.unwrap();
+    }
+
+    let (moment, mut backup) = (node.store.hold(1).await.unwrap(), Vec::new());
+    let mut writer = Writer::new(&mut backup, moment.head()).unwrap();
+    moment.write(&mut writer).unwrap();
+    writer.finish().unwrap();
+    drop(moment);
+    let backup = String::from_utf8(backup).unwrap();
+    assert_eq!(backup.matches(&published).count(), 2, "the content and its history record");
+    assert!(!backup.contains("failed "));
+    node.shutdown().await;
+
+    let mut node =
+        Node::open(RaftOptions { upload_timeout: Duration::from_millis(20), ..options(&path) }).await;
+    let is_left =
+        |key: &RowKey| matches!(key, RowKey::Upload(_) | RowKey::Chunk(2, _)) || key.as_piece().is_some();
+    let collected = async {
+        while node.rows().keys().any(is_left) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), collected).await.expect("the leftovers are removed");
+    let content = node.store.get(&RowKey::ConfigText(key(), String::new())).await.unwrap();
+    assert!(content == Some(Row::Text(published)));
+    node.shutdown().await;
+}

@@ -1,0 +1,90 @@
+//! What configurations take on the disk, and how a full disk is cleaned up.
+//!
+//! The disk is full by a limit on the size of files, which the node treats as its free space.
+
+use muster_tests::wait::hold;
+use muster_tests::{Node, Reply, Request, eventually};
+use std::os::unix::fs::MetadataExt;
+use std::time::Duration;
+
+const CONFIGS: &str = "/nacos/v1/cs/configs";
+const MIB: u64 = 1 << 20;
+const PATIENCE: Duration = Duration::from_secs(120);
+
+fn publish(node: &Node, id: &str, content: &str) -> Reply {
+    node.send(&Request::new("POST", CONFIGS).form(format!("dataId={id}&group=G&content={content}")).held())
+}
+
+fn target(id: &str) -> String {
+    format!("{CONFIGS}?dataId={id}&group=G")
+}
+
+fn history(node: &Node, id: &str) -> u64 {
+    node.get(format!("/nacos/v3/admin/cs/history/list?dataId={id}&groupName=G")).data()["totalCount"]
+        .as_u64()
+        .expect("a number")
+}
+
+/// Bytes that the data directory takes on the disk.
+fn usage(node: &Node) -> u64 {
+    let files = std::fs::read_dir(node.data())
+        .expect("the data directory")
+        .filter_map(|file| file.ok()?.metadata().ok());
+    files.filter(|file| file.is_file()).map(|file| file.blocks() * 512).sum()
+}
+
+/// Bytes that the node keeps free of new data.
+fn reserve(node: &Node) -> u64 {
+    (node.metric("muster_disk_size_bytes") as u64 / 20).clamp(4 * MIB, 64 * MIB)
+}
+
+#[test]
+fn large_content_takes_at_most_three_times_its_size() {
+    for size in [MIB + 1, 10 * MIB] {
+        let mut node = Node::start();
+        publish(&node, "small", "x").is(200, "true");
+        let (before, content) = (usage(&node), "x".repeat(size as usize));
+        publish(&node, "large", &content).is(200, "true");
+        // Stopping writes the rows that are still in memory.
+        node.stop();
+        let grown = usage(&node).saturating_sub(before);
+        println!("{size} bytes take {grown}");
+        assert!(grown <= 3 * size, "{size} bytes take {grown}");
+        node.start_again();
+        assert!(node.get(target("large")).body == content);
+    }
+}
+
+#[test]
+fn a_configuration_can_be_deleted_on_a_full_disk() {
+    let node = Node::start();
+    publish(&node, "app", "one").is(200, "true");
+    node.limit_growth(Some(reserve(&node) / 2));
+    eventually(PATIENCE, || {
+        let reply = publish(&node, "other", "x");
+        hold(reply.body.contains("no room for more durable data"), || reply.body.clone())
+    });
+    node.delete(target("app")).is(200, "true");
+    assert_eq!((node.get(target("app")).status, history(&node, "app")), (404, 0));
+}
+
+#[test]
+fn a_write_that_does_not_fit_is_refused_whole_and_a_deletion_frees_space() {
+    let node = Node::start();
+    let content = "x".repeat(MIB as usize);
+    publish(&node, "deleted", &content.repeat(2)).is(200, "true");
+    publish(&node, "kept", &content).is(200, "true");
+    // Compaction may add the unwritten half of the file to this, and still leaves less than 10 MiB take.
+    node.limit_growth(Some(reserve(&node) + 8 * MIB));
+    publish(&node, "small", "x").is(200, "true");
+    let log = || node.get("/nacos/v3/admin/core/ops/raft").data()["lastLog"].clone();
+    let before = log();
+    publish(&node, "large", &content.repeat(10)).has(500, "no room for more durable data");
+    assert_eq!((log(), node.get(target("large")).status), (before, 404), "nothing was committed");
+
+    let full = usage(&node);
+    node.delete(target("deleted")).is(200, "true");
+    eventually(PATIENCE, || hold(usage(&node) < full - 2 * MIB, || format!("{} of {full}", usage(&node))));
+    assert!(node.get(target("kept")).body == content);
+    assert_eq!((history(&node, "deleted"), history(&node, "kept")), (0, 1));
+}
