@@ -44,6 +44,8 @@ struct Member {
 #[serde(rename_all = "camelCase", default)]
 struct Look {
     ready: Fact,
+    /// older releases do not report it
+    data_loaded: Option<Fact>,
     data_current: Fact,
     writes_possible: Fact,
     raft: Raft,
@@ -140,7 +142,7 @@ fn findings(members: &[Member]) -> Vec<Finding> {
                 let why = member.error.as_deref().unwrap_or("it does not answer");
                 all.push(Finding::new(
                     format!("{} is {}: {why}", member.member, member.state),
-                    "look at its log and start it, with an empty data directory if it has lost its disk; if it is gone for good, take \
+                    "look at its log and start it, with its data directory unless that is lost; if it is gone for good, take \
                      it out of the member list, and out of the group by `muster raft remove`",
                 ));
             }
@@ -157,7 +159,8 @@ fn of_group(members: &[Member]) -> Vec<Finding> {
     if groups.len() > 1 {
         all.push(Finding::new(
             format!("the members keep durable data of {} different groups", groups.len()),
-            "keep the one with the data that count, and start the others with empty data directories",
+            "save the data of each group with `muster backup` or `muster raft export`; only then keep one group, and start the \
+             members of the others with empty data directories",
         ));
     }
     let mut unwritable: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -167,11 +170,8 @@ fn of_group(members: &[Member]) -> Vec<Finding> {
         }
     }
     all.extend(unwritable.into_iter().map(|(why, through)| {
-        Finding::new(
-            format!("persistent instances cannot be registered through {}: {why}", through.join(", ")),
-            "start the members that are away; only if a majority is gone for ever, `muster raft recover` makes a group of \
-             one of what is left",
-        )
+        let what = format!("nothing durable can be written through {}: {why}", through.join(", "));
+        Finding::new(what, advice_for_writes(why))
     }));
     // who leads knows best who belongs to the group
     let Some((_, leader)) = looks().find(|(_, look)| look.raft.role == "leader") else { return all };
@@ -203,12 +203,30 @@ fn of_group(members: &[Member]) -> Vec<Finding> {
     all
 }
 
+/// What to do when durable writes fail for this reason. Members of every release report it as text.
+fn advice_for_writes(reason: &str) -> &'static str {
+    if reason.starts_with("no room") {
+        "free space on the disk, or delete configurations, which works on a full disk; writes resume by themselves"
+    } else if reason.starts_with("nobody leads") {
+        "start the members that are away; only if a majority is gone for ever, `muster raft recover` makes a group of one of \
+         what is left"
+    } else {
+        "look at the log of each of these members"
+    }
+}
+
 fn of_member(name: &str, look: &Look) -> Vec<Finding> {
     let mut all = Vec::new();
     if let Some(why) = look.ready.failure() {
         all.push(Finding::new(format!("{name} is not ready: {why}"), "wait for it, or look at its log"));
     }
-    if let Some(why) = look.data_current.failure() {
+    if let Some(why) = look.data_loaded.as_ref().and_then(Fact::failure) {
+        let what = format!("{name} refuses requests for durable data: {why}");
+        all.push(Finding::new(
+            what,
+            "clients use the other members meanwhile; its log shows the progress or the cause",
+        ));
+    } else if let Some(why) = look.data_current.failure() {
         let what = format!("{name} may show persistent instances as they were before it started: {why}");
         all.push(Finding::new(what, "it needs a leader that it can reach"));
     }
@@ -221,11 +239,11 @@ fn of_member(name: &str, look: &Look) -> Vec<Finding> {
     match look.disk {
         Disk { file_bytes: None, .. } => all.push(Finding::new(
             format!("the data file of {name} is gone; what it holds is lost when the process ends"),
-            "start it again: with an empty data directory it gets everything from the others",
+            "start it again: it gets everything from the others if they have a quorum; otherwise restore a backup",
         )),
         Disk { free_bytes: Some(free), .. } if free < FREE_LEAST => all.push(Finding::new(
             format!("{name} has {} left where its data are", size(free)),
-            "make room: a node that cannot write ends",
+            "make room: on a full disk a node refuses new durable data",
         )),
         Disk { .. } => {}
     }
@@ -444,6 +462,7 @@ mod tests {
         let no = || json!({"ok": false, "reason": "because"});
         let of = |change: fn(&mut Value, Value)| cluster(|member| change(&mut member["status"], no()));
         finds(&of(|status, no| status["ready"] = no), &["not ready: because"]);
+        finds(&of(|status, no| status["dataLoaded"] = no), &["refuses requests for durable data: because"]);
         finds(&of(|status, no| status["dataCurrent"] = no), &["before it started: because"]);
         finds(&of(|status, no| status["writesPossible"] = no), &["through 127.0.0.3:8848: because"]);
         finds(&of(|status, _| status["raft"]["quarantined"] = 2.into()), &["could not apply 2"]);
@@ -465,6 +484,19 @@ mod tests {
         finds(&of(|raft| raft["members"][2]["voter"] = false.into()), &["127.0.0.3:8848 has no vote"]);
         let replaced = |raft: &mut Value| raft["members"][2]["id"] = 9.into();
         finds(&of(replaced), &["9 at 127.0.0.3:7848", "127.0.0.3:8848 has no vote"]);
+    }
+
+    #[test]
+    fn the_advice_fits_the_reason_why_nothing_can_be_written() {
+        let advice = |reason: String| {
+            let members =
+                cluster(|member| member["status"]["writesPossible"] = json!({"ok": false, "reason": reason}));
+            findings(&members).remove(0).then
+        };
+        let full = muster_raft::ProposeError::Full { reason: "the disk of this node is full".into() };
+        assert!(advice(full.to_string()).starts_with("free space on the disk"));
+        assert!(advice("nobody leads: 2 of the 3 voters".into()).contains("muster raft recover"));
+        assert!(!advice("the store of this node has stopped".into()).contains("recover"));
     }
 
     #[test]
