@@ -1,6 +1,6 @@
 //! Writes the file that a later release must still be able to open: see `tests/fixtures/README.md`.
 //!
-//! `cargo run --release -p muster-raft --example fixture -- DIRECTORY`
+//! `cargo run -p muster-raft --example fixture -- DIRECTORY`
 
 #[path = "../tests/support/mod.rs"]
 mod support;

@@ -2,6 +2,7 @@
 
 use crate::error::OpenError;
 use std::io;
+use std::path::PathBuf;
 
 /// Of a whole transaction, with the name of the file.
 #[derive(Debug, thiserror::Error)]
@@ -14,13 +15,20 @@ pub(crate) enum DbError {
     Closed { path: String },
     #[error("{path}: work on the file ended early: {reason}")]
     Interrupted { path: String, reason: String },
+    #[error("{path} is damaged: {reason}")]
+    Corrupt { path: PathBuf, reason: String },
 }
 
 /// A failure inside a transaction, before the name of the file is added.
 #[derive(Debug)]
 pub(crate) enum TxnError {
     Redb(Box<redb::Error>),
-    Undecodable { what: String, reason: String },
+    Undecodable {
+        what: String,
+        reason: String,
+    },
+    /// The data file does not hold what was written.
+    Corrupt(String),
 }
 
 impl<E: Into<redb::Error>> From<E> for TxnError {
@@ -39,6 +47,7 @@ impl From<DbError> for OpenError {
     fn from(error: DbError) -> Self {
         let message = error.to_string();
         match error {
+            DbError::Corrupt { path, reason } => Self::Corrupt { path, reason },
             DbError::Undecodable { .. } => Self::Undecodable { message },
             DbError::Redb { .. } | DbError::Closed { .. } | DbError::Interrupted { .. } => {
                 Self::Storage { message }

@@ -21,10 +21,7 @@ pub enum OpenError {
         path: PathBuf,
     },
     /// It is not a file of ours, or it was damaged.
-    #[error(
-        "{path} is damaged or no Muster file ({reason}): move the data directory away. Where other members hold the data, \
-         start the node with an empty one; else make one of a backup, by `muster restore`"
-    )]
+    #[error("{path} is damaged or no Muster file ({reason}). {}", remedy(path))]
     Corrupt {
         /// the file
         path: PathBuf,
@@ -303,9 +300,33 @@ impl OpenError {
             {
                 Self::Io { path, source }
             }
+            error @ redb::DatabaseError::Storage(redb::StorageError::PreviousIo) => {
+                Self::Storage { message: format!("{}: {error}", path.display()) }
+            }
             other => Self::Corrupt { path, reason: other.to_string() },
         }
     }
+}
+
+/// Returns what to do about the damaged data file at `path` of a stopped node, whether it is a member of a cluster or not.
+pub fn remedy(path: &Path) -> String {
+    format!(
+        "If the node is a member of a cluster, {}. If it is a single node, {}.",
+        rebuild_advice(path),
+        restore_advice()
+    )
+}
+
+pub(crate) fn rebuild_advice(path: &Path) -> String {
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    format!(
+        "rebuild it from the others: `muster raft rebuild --data-dir {} --server URL`, with the URL of another member",
+        directory.display()
+    )
+}
+
+pub(crate) const fn restore_advice() -> &'static str {
+    "restore a backup into a new data directory: `muster restore BACKUP --data-dir DIR`"
 }
 
 /// What `check` finds in the file at `path`. It does so without a panic; should it ever not, then the file is damaged all the

@@ -23,7 +23,7 @@
 //! | log append, truncation | fsync, before openraft goes on | an acknowledged write lives here |
 //! | rows + last applied | none | repeated from the log |
 //! | committed index | with the next append | only saves a restarted member some waiting |
-//! | purge of the log | none | comes after the rows and the snapshot that replace it |
+//! | purge of the log | none | never goes beyond the rows; installing a snapshot purges in its own transaction |
 //! | a snapshot, a file of its own | fsync, before it is made current | worth nothing until then |
 //! | snapshot made current, snapshot installed | fsync | what was covered may be purged now |
 //!
@@ -48,6 +48,19 @@
 //! A committed *command* that cannot be applied is its own fault, and does not stop the node: it is passed over, kept
 //! in quarantine, logged as an error, and counted by [`Store::quarantined`]. The module `quarantine` says why nodes of
 //! one release decide that alike, and what to do where releases differ.
+//!
+//! # Corruption
+//!
+//! | what | verified |
+//! |---|---|
+//! | every page, by redb | when the file is opened, before anything is served or written |
+//! | every page, against a checksum in memory (`file::page_checksums`) | whenever it is read from the disk |
+//! | rows and log entries with their keys (`checksum`) | whenever they are served, applied, sent or copied |
+//! | the last commit before a crash (`file::commit_counter`) | when the file is opened |
+//! | a snapshot file | before it is sent, and by the receiver as it is installed |
+//!
+//! A finding in the data file disables the store ([`Store::corruption`]) and is recorded beside the file, so that later starts
+//! refuse it. A damaged snapshot file is made again from the rows.
 //!
 //! # Several nodes
 //!
@@ -74,9 +87,11 @@ mod apply;
 pub mod backup;
 mod behalf;
 mod candidacy;
+mod checksum;
 mod chunked;
 mod conduct;
 mod copies;
+mod corruption;
 mod cost;
 mod db;
 mod db_error;
@@ -89,9 +104,11 @@ mod file;
 mod group;
 mod identity;
 mod initial;
+mod install_space;
 mod late;
 mod log_store;
 mod members;
+mod migrate;
 mod network;
 pub mod offline;
 mod options;
@@ -126,6 +143,6 @@ pub use initial::InitialRows;
 pub use network::{CallError, Carried, Transport};
 pub use options::RaftOptions;
 pub use quarantine::{QuarantineError, Quarantined};
-pub use read::{GetError, PastPage};
+pub use read::{GetError, PastPage, RowCheck};
 pub use records::Member;
-pub use store::{MeasureError, NotLoaded, Progress, RaftStatus, Role, Standing, Store};
+pub use store::{Corruption, MeasureError, NotLoaded, Progress, RaftStatus, Role, Standing, Store};

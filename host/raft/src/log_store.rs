@@ -3,10 +3,14 @@
 //! Appended entries and votes are durable before openraft hears of it: each is one transaction with one
 //! fsync. Purging is not: the prefix rule (see [`db`](crate::db)) makes sure that a purged entry is gone only
 //! together with what replaced it.
+//!
+//! The file's log is never purged beyond its rows. openraft asks for that while a snapshot is still being installed, which may
+//! fail. Such a purge only hides the entries from the running Raft; the transaction that installs the rows removes them.
 
+use crate::checksum;
 use crate::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
 use crate::recent::Recent;
-use crate::records::{EntryRecord, LogIdRecord, VoteRecord};
+use crate::records::{AppliedRecord, EntryRecord, LogIdRecord, VoteRecord};
 use crate::tables::{LOG, meta};
 use crate::types::{Entry, LogId, StorageError, StorageIOError, TypeConfig, Vote};
 use openraft::storage::{LogFlushed, RaftLogStorage};
@@ -34,6 +38,8 @@ pub(crate) struct LogStore {
     /// a transaction, since all it saves is that a restarted member of a cluster waits for its leader before
     /// it applies the newest entries again.
     committed: Arc<Mutex<Option<LogIdRecord>>>,
+    /// the last entry that Raft has purged, which the file may still have
+    purged: Arc<Mutex<Option<LogId>>>,
     /// since when the disk is waited for
     writing: Arc<Mutex<Option<Instant>>>,
     sizes: Arc<Sizes>,
@@ -47,6 +53,7 @@ impl LogStore {
         Self {
             db,
             committed: Arc::default(),
+            purged: Arc::default(),
             writing: Arc::default(),
             sizes: Arc::default(),
             is_measured: Arc::default(),
@@ -101,6 +108,10 @@ impl LogStore {
         *self.committed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn purged(&self) -> MutexGuard<'_, Option<LogId>> {
+        self.purged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn read_range(
         &self,
         range: (Bound<u64>, Bound<u64>),
@@ -109,6 +120,9 @@ impl LogStore {
         if let Some(recent) = self.recent.get(range, most) {
             return Ok(recent);
         }
+        let purged = self.purged().map(|id| id.index);
+        let hidden = purged.filter(|purged| (range.0, Bound::Unbounded).contains(purged));
+        let range = (hidden.map_or(range.0, Bound::Excluded), range.1);
         let read = blocking(&self.db, move |db| db.read_file(|txn| entries(txn, range, most))).await;
         read.map_err(|error| StorageIOError::read_logs(any(&error)).into())
     }
@@ -132,7 +146,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
         let read = blocking(&self.db, |db| db.read_file(log_state)).await;
-        read.map_err(|error| StorageIOError::read_logs(any(&error)).into())
+        let state = read.map_err(|error| StorageIOError::read_logs(any(&error)))?;
+        let purged = *self.purged();
+        Ok(LogState {
+            last_purged_log_id: state.last_purged_log_id.max(purged),
+            last_log_id: state.last_log_id.max(purged),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -195,13 +214,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
         let cut = move |txn: &WriteTransaction| {
-            put_meta(txn, meta::PURGED, &LogIdRecord::from(upto))?;
-            txn.open_table(LOG)?.retain_in(..=upto.index, |_, _| false)?;
-            Ok(())
+            let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+            let is_applied = applied.last.is_some_and(|last| last.index >= upto.index);
+            if is_applied { purge(txn, upto.into()) } else { Ok(()) }
         };
         // Not beside rows that are late: they are made again from these entries.
         let done = blocking(&self.db, move |db| db.write(Durability::None, cut)).await;
         done.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        *self.purged() = Some(upto);
         self.sizes.purge(upto.index);
         self.recent.purge(upto.index);
         Ok(())
@@ -285,20 +305,32 @@ pub(crate) fn entries(
         if bytes > most && !entries.is_empty() {
             break;
         }
-        let record: EntryRecord = decode(value.value(), || format!("log entry {}", index.value()))?;
-        entries.push(record.into());
+        entries.push(entry_of(index.value(), value.value())?);
     }
     Ok(entries)
+}
+
+/// Verifies and decodes the value stored under `index`.
+pub(crate) fn entry_of(index: u64, stored: &[u8]) -> Result<Entry, TxnError> {
+    let name = || format!("log entry {index}");
+    let payload = checksum::verify(&index.to_le_bytes(), stored, name)?;
+    decode::<EntryRecord>(payload, name).map(Entry::from)
+}
+
+/// Removes the entries up to `upto`, which the rows of `txn` must contain.
+pub(crate) fn purge(txn: &WriteTransaction, upto: LogIdRecord) -> Result<(), TxnError> {
+    if get_meta::<LogIdRecord>(txn, meta::PURGED)?.is_none_or(|purged| purged.index < upto.index) {
+        put_meta(txn, meta::PURGED, &upto)?;
+    }
+    txn.open_table(LOG)?.retain_in(..=upto.index, |_, _| false)?;
+    Ok(())
 }
 
 /// What the log holds.
 pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, TxnError> {
     let purged = get_meta::<LogIdRecord>(txn, meta::PURGED)?.map(LogId::from);
     let last = match txn.open_table(LOG)?.last()? {
-        Some((index, value)) => {
-            let record: EntryRecord = decode(value.value(), || format!("log entry {}", index.value()))?;
-            Some(Entry::from(record).log_id)
-        }
+        Some((index, value)) => Some(entry_of(index.value(), value.value())?.log_id),
         None => purged,
     };
     Ok(LogState { last_purged_log_id: purged, last_log_id: last })
@@ -315,6 +347,7 @@ fn insert(
     for entry in entries {
         let index = entry.log_id.index;
         let bytes = encode(&EntryRecord::from(entry.clone()), || format!("log entry {index}"))?;
+        let bytes = checksum::attach(&index.to_le_bytes(), &bytes);
         log.insert(index, bytes.as_slice())?;
         written.push((entry, bytes.len()));
     }

@@ -77,7 +77,7 @@ impl Store {
     async fn answer(&self, ask: Ask, size: usize, snapshot_bytes: Option<u64>) -> Answer {
         let engine = self.0.engine.load_full();
         let (raft, conduct) = (&engine.raft, &self.0.parts.conduct);
-        if conduct.refusal().is_some() {
+        if conduct.refusal().is_some() || self.ensure_intact().is_err() {
             return Answer::Stranger;
         }
         match ask {
@@ -97,7 +97,11 @@ impl Store {
             Ask::Snapshot(request) => {
                 self.until_introduced().await;
                 conduct.hears_leader();
-                if conduct.is_short_of_room() {
+                // Older releases do not announce the size.
+                let total =
+                    snapshot_bytes.unwrap_or(request.offset.saturating_add(request.data.len() as u64));
+                let path = &self.0.parts.options.path;
+                if conduct.is_short_of_room() || !self.0.install_space.suffices(path, request.offset, total) {
                     return Answer::Full;
                 }
                 let (offset, len) = (request.offset, request.data.len());
@@ -203,6 +207,7 @@ impl Store {
     /// [`ProposeError::NoLeader`] or [`ProposeError::Timeout`] where that cannot be made sure.
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
+            self.ensure_intact()?;
             let after = READ_MOST;
             let index = match self.another_leads() {
                 None => self.read_index_here().await?,

@@ -154,7 +154,7 @@ pub(crate) fn report(new: &[Quarantined]) {
             reason,
             "committed commands cannot be applied and are in quarantine: the rows are as if they had never been \
              written. Look at them with `muster raft status`; where the members run different releases, upgrade this \
-             one, and rebuild it from the others once `muster status` shows a leader among them"
+             one, and rebuild it from the others with `muster raft rebuild`"
         );
     }
 }

@@ -30,6 +30,9 @@ pub struct PastPage {
     pub records: Vec<(u64, Past)>,
 }
 
+/// Checks that rows agree with each other. The error describes the contradiction.
+pub type RowCheck = Box<dyn FnOnce(Vec<Option<Row>>) -> Result<(), String> + Send>;
+
 impl Store {
     /// The row `key` of this node; none where there is none. A row that was written by [`Store::propose`] is there when that
     /// has answered.
@@ -41,6 +44,21 @@ impl Store {
         Box::pin(async move {
             let read = blocking(&self.0.parts.db, move |db| row(db, &key));
             read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+
+    /// Reads the rows `keys` at one moment and lets `check` compare them. If it returns a reason, the data is
+    /// [corrupt](Store::corruption).
+    ///
+    /// # Errors
+    /// Returns [`GetError`] if the rows cannot be read or `check` fails.
+    pub fn verify(&self, keys: Vec<RowKey>, check: RowCheck) -> BoxFuture<'_, Result<(), GetError>> {
+        Box::pin(async move {
+            let checked = blocking(&self.0.parts.db, move |db| {
+                let rows = db.rows(|rows| keys.iter().map(|key| joined_row(rows, key)).collect())?;
+                check(rows).map_err(|reason| db.name(TxnError::Corrupt(reason)))
+            });
+            checked.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
 

@@ -1,17 +1,18 @@
 //! The rows in a transaction: what `muster_core::persist::apply` reads, and how its changes are written.
 
+use crate::checksum;
 use crate::db_error::TxnError;
 use crate::late::{Applying, Layer, Waiting};
 use crate::records::AppliedRecord;
 use crate::tables::{
-    FORMAT, ROWS, instances_of, meta, overlays_of, parse_row_key, past_of, past_places, row_key,
-    since_level_1, since_level_3, since_level_4, since_level_6,
+    ROWS, instances_of, overlays_of, parse_row_key, past_of, past_places, row_key, since_level_1,
+    since_level_3, since_level_4, since_level_6,
 };
-use crate::values::{decode, encode, put_meta};
+use crate::values::{decode, encode};
 use muster_core::config::ConfigKey;
 use muster_core::ids::ServiceKey;
 use muster_core::persist::{Change, Command, Reply, Row, RowKey, Rows, apply};
-use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table, WriteTransaction};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table};
 use std::any::Any;
 use std::cell::Cell;
 use std::ops::{Range, RangeFrom};
@@ -37,14 +38,18 @@ impl<'a> LatestRows<'a> {
     fn get(&self, key: &[u8]) -> Result<Option<Row>, TxnError> {
         match self.waiting.rows.get(key) {
             Some(late) => late.as_deref().map(|value| decode(value, || name(key))).transpose(),
-            None => self.file.get(key)?.map(|value| decode(value.value(), || name(key))).transpose(),
+            None => self.file.get(key)?.map(|value| row_of(key, value.value())).transpose(),
         }
     }
 
     /// Keys of `range`, each with whether its row is there.
     fn keys(&self, range: &Range<Vec<u8>>) -> Result<impl Iterator<Item = KeyOf>, TxnError> {
         let file = self.file.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?;
-        let file = file.map(|entry| Ok((entry?.0.value().to_vec(), true)));
+        let file = file.map(|entry| {
+            let (key, value) = entry?;
+            payload(key.value(), value.value())?;
+            Ok((key.value().to_vec(), true))
+        });
         Ok(over(of(&self.waiting.rows, range), file))
     }
 }
@@ -140,7 +145,7 @@ impl<'a> OpenRows<'a> {
             Err(TxnError::Undecodable { what, reason }) => {
                 return Ok(Err(format!("{what} cannot be stored: {reason}")));
             }
-            Err(error @ TxnError::Redb(_)) => return Err(error),
+            Err(error @ (TxnError::Redb(_) | TxnError::Corrupt(_))) => return Err(error),
         }
         if let Some(counters) = changes.iter().rfind(counts) {
             self.counters = Some(counters.clone());
@@ -243,16 +248,8 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
 /// Whether records of the past are appended.
 fn appends(rows: &impl ReadableTable<&'static [u8], &'static [u8]>) -> Result<bool, TxnError> {
     let key = row_key(&RowKey::ConfigCounters);
-    let row = rows.get(key.as_slice())?.map(|value| decode(value.value(), || name(&key))).transpose()?;
+    let row = rows.get(key.as_slice())?.map(|value| row_of(&key, value.value())).transpose()?;
     Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.appends))
-}
-
-/// Says in the file what its rows contain, and raises its format where they need that. Goes with every change of rows.
-pub(crate) fn seal(txn: &WriteTransaction, applied: &AppliedRecord) -> Result<(), TxnError> {
-    if appends(&txn.open_table(ROWS)?)? {
-        put_meta(txn, meta::FORMAT, &FORMAT)?;
-    }
-    put_meta(txn, meta::APPLIED, applied)
 }
 
 /// Shows every row, in order, as the change that would make it. Ends at the first that `see` refuses.
@@ -272,24 +269,32 @@ pub(crate) fn each<E>(
 /// The rows in the file, to be written.
 pub(crate) type FileRows<'txn> = Table<'txn, &'static [u8], &'static [u8]>;
 
-/// Writes a row as it is stored; none removes it.
+/// Writes an encoded row with its checksum; none removes it.
 pub(crate) fn put(rows: &mut FileRows<'_>, key: &[u8], value: Option<&[u8]>) -> Result<(), TxnError> {
     match value {
-        Some(value) => drop(rows.insert(key, value)?),
+        Some(value) => drop(rows.insert(key, checksum::attach(key, value).as_slice())?),
         None => drop(rows.remove(key)?),
     }
     Ok(())
 }
 
-/// Writes `change` to the file.
-pub(crate) fn write(rows: &mut FileRows<'_>, change: &Change) -> Result<(), TxnError> {
-    let (key, value) = stored(change)?;
-    put(rows, &key, value.as_deref())
+/// Verifies a value of the file and returns the encoded row.
+pub(crate) fn payload<'a>(key: &[u8], stored: &'a [u8]) -> Result<&'a [u8], TxnError> {
+    checksum::verify(key, stored, || name(key))
 }
 
-/// The change that writes the row stored as `key` and `value`.
-pub(crate) fn change_of(key: &[u8], value: &[u8]) -> Result<Change, TxnError> {
-    Ok(Change { key: key_of(key)?, row: Some(decode(value, || name(key))?) })
+fn row_of(key: &[u8], stored: &[u8]) -> Result<Row, TxnError> {
+    decode(payload(key, stored)?, || name(key))
+}
+
+/// Verifies a value of the file and returns the change that writes it.
+pub(crate) fn change_of(key: &[u8], stored: &[u8]) -> Result<Change, TxnError> {
+    decode_change(key, payload(key, stored)?)
+}
+
+/// Returns the change that writes an encoded row.
+pub(crate) fn decode_change(key: &[u8], encoded: &[u8]) -> Result<Change, TxnError> {
+    Ok(Change { key: key_of(key)?, row: Some(decode(encoded, || name(key))?) })
 }
 
 pub(crate) fn key_of(bytes: &[u8]) -> Result<RowKey, TxnError> {

@@ -5,24 +5,30 @@
 //! with the next one. A copy that is missing, as where a folder was copied without it, is made again: nothing is in it that
 //! is not in the rows.
 //!
-//! Layout: `MUSTROW1`, the number of rows (u64), then for each row its key and its value as stored, each after its length
+//! Layout: `MUSTROW1`, the number of rows (u64), then for each row its key and its JSON, each after its length
 //! (u32). Numbers are little-endian. That is also what members send each other.
+//!
+//! The CRC-32 of the file is the last part of the snapshot's id, so that the receiver can verify it. Older releases treat the id
+//! as opaque and pass it on; the snapshots that they make have no checksum in theirs.
 
-use crate::copies::Copies;
+use crate::copies::{Copies, Digest};
 use crate::db::{Db, DbError, Txn, TxnError, View, get_meta, put_meta};
 use crate::db_error::broken;
 use crate::records::{AppliedRecord, SnapshotRecord};
+use crate::rows::payload;
 use crate::tables::{META, ROWS, SNAPSHOT, meta};
 use redb::{Durability, ReadTransaction, ReadableTable, ReadableTableMetadata, WriteTransaction};
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek, Write};
+use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::sync::Arc;
 
 const MAGIC: &[u8; 8] = b"MUSTROW1";
+/// Precedes the checksum in the id of a snapshot.
+const CHECKSUM_PREFIX: &str = "-crc32:";
 /// Bytes that are read or written at a time.
 const BUFFER: usize = 256 << 10;
 
-/// Writes what stands for all rows of `txn`.
+/// Writes all rows of `txn`, verifying each.
 pub(crate) fn write(txn: &ReadTransaction, out: &mut impl Write) -> Result<(), TxnError> {
     let rows = txn.open_table(ROWS)?;
     let mut out = BufWriter::with_capacity(BUFFER, out);
@@ -30,7 +36,7 @@ pub(crate) fn write(txn: &ReadTransaction, out: &mut impl Write) -> Result<(), T
     out.write_all(&rows.len()?.to_le_bytes()).map_err(broken)?;
     for row in rows.iter()? {
         let (key, value) = row?;
-        for part in [key.value(), value.value()] {
+        for part in [key.value(), payload(key.value(), value.value())?] {
             let length = u32::try_from(part.len()).map_err(|error| TxnError::undecodable("a row", error))?;
             out.write_all(&length.to_le_bytes()).and_then(|()| out.write_all(part)).map_err(broken)?;
         }
@@ -94,13 +100,11 @@ fn incomplete(why: &str) -> TxnError {
 pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File), DbError> {
     let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
     let before = db.read(last_generation)?;
-    let (record, file) = view.read(|txn| {
-        let new = db.copies().create(before)?;
-        let id =
-            covers.last.map_or_else(|| "empty".to_owned(), |last| format!("{}-{}", last.term, last.index));
-        let id = format!("{id}-{}", new.generation);
-        new.fill((id, covers), |file| write(txn, file))
-    })?;
+    let (generation, Digest { bytes, checksum }, file) =
+        view.read(|txn| db.copies().create(before, |out| write(txn, out)))?;
+    let last = covers.last.map_or_else(|| "empty".to_owned(), |last| format!("{}-{}", last.term, last.index));
+    let id = format!("{last}-{generation}{CHECKSUM_PREFIX}{checksum:08x}");
+    let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
     let is_newest = db.write(Durability::Immediate, |txn| {
         let current = recorded(txn)?;
         let index = |covers: &AppliedRecord| covers.last.map(|last| last.index);
@@ -116,18 +120,21 @@ pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File),
     Ok((record, file))
 }
 
-/// Takes over a copy that arrived, as the current snapshot of `txn`, under the id that its maker gave it.
+/// Makes a copy that arrived the current snapshot of `txn`, under the id that its maker gave it.
+///
+/// `digest` is that of the bytes that were installed. Fails if the id has another checksum.
 pub(crate) fn adopt(
     txn: &WriteTransaction,
     copies: &Copies,
-    covers: AppliedRecord,
-    id: &str,
-    arrived: &mut File,
+    (id, covers): (String, AppliedRecord),
+    arrived: &File,
+    Digest { bytes, checksum }: Digest,
 ) -> Result<SnapshotRecord, TxnError> {
-    arrived.rewind().map_err(broken)?;
-    let new = copies.create(last_generation(txn)?)?;
-    let (record, _) =
-        new.fill((id.to_owned(), covers), |file| io::copy(arrived, file).map(drop).map_err(broken))?;
+    if id.rsplit_once(CHECKSUM_PREFIX).is_some_and(|(_, sent)| sent != format!("{checksum:08x}")) {
+        return Err(broken(io::Error::other("the received snapshot does not match its checksum")));
+    }
+    let generation = copies.adopt(last_generation(txn)?, arrived)?;
+    let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
     make_current(txn, &record)?;
     Ok(record)
 }

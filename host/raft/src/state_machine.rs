@@ -2,15 +2,17 @@
 
 use crate::apply::apply;
 use crate::conduct::Conduct;
-use crate::db::{Db, DbError, TxnError, View, blocking, get_meta};
+use crate::copies::{Checksummed, Digest};
+use crate::db::{Db, DbError, TxnError, View, blocking, get_meta, put_meta};
 use crate::db_error::broken;
 use crate::feed::{Committed, Feed, Publisher};
 use crate::identity;
+use crate::log_store::purge;
 use crate::quarantine;
 use crate::records::{AppliedRecord, SnapshotRecord};
-use crate::rows::{self, FileRows, change_of, key_of};
+use crate::rows::{self, FileRows, decode_change, key_of, payload};
 use crate::snapshot;
-use crate::tables::{ROWS, meta};
+use crate::tables::{ROWS, meta, row_key};
 use crate::types::{
     Applied, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership, TypeConfig,
@@ -98,9 +100,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let (mut arrived, feed) = (snapshot.into_std().await, self.publisher.feed().clone());
         let installed = blocking(&self.db, move |db| {
             let (record, changes) = db.write(Durability::Immediate, |txn| {
-                let changes = replace(txn, &feed, &mut arrived)?;
+                let (changes, digest) = replace(txn, &feed, &mut arrived)?;
                 covered(txn, &covers)?;
-                Ok((snapshot::adopt(txn, db.copies(), covers, &id, &mut arrived)?, changes))
+                Ok((snapshot::adopt(txn, db.copies(), (id, covers), &arrived, digest)?, changes))
             })?;
             snapshot::tidy(db, &record);
             db.count_quarantined()?;
@@ -188,29 +190,38 @@ fn replace(
     txn: &WriteTransaction,
     feed: &Feed,
     arrived: &mut std::fs::File,
-) -> Result<Vec<Change>, TxnError> {
+) -> Result<(Vec<Change>, Digest), TxnError> {
     let mut rows = txn.open_table(ROWS)?;
     let mut changes = clear(&mut rows, arrived)?;
     arrived.rewind().map_err(broken)?;
-    let mut new = snapshot::Reader::new(&*arrived)?;
+    let mut input = Checksummed::new(&*arrived);
+    let mut new = snapshot::Reader::new(&mut input)?;
     while let Some((key, value)) = new.next()? {
-        let change = change_of(&key, &value)?;
-        rows::write(&mut rows, &change)?;
+        let change = decode_change(&key, &value)?;
+        // A row that is written takes new pages until the transaction has committed.
+        let is_unchanged = match rows.get(key.as_slice())? {
+            Some(stored) => payload(&key, stored.value())? == value,
+            None => false,
+        };
+        if !is_unchanged {
+            rows::put(&mut rows, &key, Some(&value))?;
+        }
         if feed.wants(&change.key) {
             changes.push(change);
         }
     }
-    Ok(changes)
+    Ok((changes, input.digest()))
 }
 
-/// The rows contain what a snapshot covers.
+/// Records that the rows contain what a snapshot covers, and purges the log up to there.
 fn covered(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnError> {
     let index = covers.last.map_or(0, |last| last.index);
     let before: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
     identity::retire(txn, before.membership.membership(), covers.membership.membership(), index)?;
     // What was passed over here is in these rows as the leader has it.
     quarantine::forget(txn, index)?;
-    rows::seal(txn, covers)
+    put_meta(txn, meta::APPLIED, covers)?;
+    covers.last.map_or(Ok(()), |last| purge(txn, last))
 }
 
 /// Removes the rows that are not in the snapshot; both are in the order of their keys.
@@ -220,7 +231,9 @@ fn clear(rows: &mut FileRows<'_>, arrived: &mut std::fs::File) -> Result<Vec<Cha
     let mut next = new.next()?;
     let mut gone = Vec::new();
     for entry in rows.iter()? {
-        let key = entry?.0.value().to_vec();
+        let (key, stored) = entry?;
+        payload(key.value(), stored.value())?;
+        let key = key.value().to_vec();
         while next.as_ref().is_some_and(|(new, _)| *new < key) {
             next = new.next()?;
         }
@@ -228,7 +241,7 @@ fn clear(rows: &mut FileRows<'_>, arrived: &mut std::fs::File) -> Result<Vec<Cha
             gone.push(Change { key: key_of(&key)?, row: None });
         }
     }
-    gone.iter().try_for_each(|change| rows::write(rows, change))?;
+    gone.iter().try_for_each(|change| rows::put(rows, &row_key(&change.key), None))?;
     Ok(gone)
 }
 

@@ -3,11 +3,13 @@
 mod abandoned;
 mod admission;
 mod cleanup;
+mod corruption;
 mod loaded;
 mod standing;
 mod status;
 mod supervisor;
 
+pub use corruption::Corruption;
 pub use loaded::NotLoaded;
 pub use standing::Standing;
 pub use status::{MeasureError, Progress, RaftStatus, Role};
@@ -20,10 +22,11 @@ use crate::feed::{Feed, Publisher};
 use crate::group::{Belonging, Group};
 use crate::identity::Identity;
 use crate::initial::InitialRows;
+use crate::install_space::InstallSpace;
 use crate::network::{Network, Transport, Written};
 use crate::options::RaftOptions;
 use crate::proposer::Proposal;
-use crate::recover::{applied_index, recover, step_down};
+use crate::recover::{applied_index, close_gap, recover, step_down};
 use crate::rows;
 use crate::types::{EncodedCommand, Metrics, Node, State};
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -59,6 +62,7 @@ pub(crate) struct Shared {
     /// why nothing will be any more
     pub(crate) failed: watch::Sender<Option<Failure>>,
     pub(crate) standing: watch::Sender<Standing>,
+    pub(crate) install_space: InstallSpace,
     /// what looks after it; gone once it is shutting down
     keepers: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -127,6 +131,7 @@ impl Store {
                 fault: ArcSwapOption::empty(),
                 failed: watch::Sender::new(None),
                 standing: watch::Sender::new(Standing::Outside),
+                install_space: InstallSpace::default(),
                 keepers: Mutex::default(),
             }));
             let started = async {
@@ -171,6 +176,7 @@ impl Store {
     /// [`ProposeError`]; each variant says whether the command may have been written.
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
         Box::pin(async move {
+            self.ensure_intact()?;
             let (recorded, plain) = self.encoded(&command).await?;
             if let Some(refusal) = self.0.parts.conduct.refusal() {
                 return Err(ProposeError::Refused { reason: refusal.to_string() });
@@ -449,11 +455,16 @@ async fn open_file(options: &RaftOptions, feed: &Feed) -> Result<Opened, OpenErr
     let name = path.clone();
     let opened = tokio::task::spawn_blocking(move || {
         let (db, node) = Db::open(&path, node_id)?;
+        if let Err(error) = db.migrate() {
+            tracing::warn!(%error, "failed to migrate the data file; continuing at the next start");
+            db.reopen()?;
+        }
         if let Err(error) = db.shrink() {
             tracing::warn!(%error, "the data file could not be made smaller");
             db.reopen()?;
         }
         let db = Arc::new(db);
+        close_gap(&db, node)?;
         step_down(&db, node)?;
         let rows = recover(&db, node, &feed)?;
         let (applied, quarantined) = (applied_index(&db)?, db.count_quarantined()?);

@@ -3,8 +3,8 @@
 //! | table | key | value |
 //! |---|---|---|
 //! | `meta` | name, see [`meta`] | JSON, see `records` |
-//! | `log` | index of the entry | JSON [`EntryRecord`](crate::records::EntryRecord) |
-//! | `rows` | [`row_key`] | JSON [`muster_core::persist::Row`] |
+//! | `log` | index of the entry | checksum and JSON [`EntryRecord`](crate::records::EntryRecord) |
+//! | `rows` | [`row_key`] | checksum and JSON [`muster_core::persist::Row`] |
 //! | `snapshot` | generation of the snapshot, number of the piece | a piece of it, as release 0.1.0 kept them; see `snapshot` |
 //! | `quarantine` | index of the entry, number of the command in it | JSON [`Quarantined`](crate::Quarantined) |
 //!
@@ -25,10 +25,9 @@ use std::ops::{Range, RangeFrom};
 /// The newest format of the file, stored under [`meta::FORMAT`]. Raise it when a release cannot read what the next one
 /// writes, and keep reading the older ones: a file of each is in `tests/fixtures`.
 ///
-/// In format 2 records of the past are [appended](muster_core::config::Appended).
-pub(crate) const FORMAT: u32 = 2;
-/// The format of a file until its rows need another: so long, a member can go back to its former release.
-pub(crate) const FIRST_FORMAT: u32 = 1;
+/// In format 2 records of the past are [appended](muster_core::config::Appended). In format 3 rows and log entries carry a
+/// [checksum](crate::checksum).
+pub(crate) const FORMAT: u32 = 3;
 
 pub(crate) const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(crate) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
@@ -40,6 +39,10 @@ pub(crate) const QUARANTINE: TableDefinition<(u64, u32), &[u8]> = TableDefinitio
 pub(crate) mod meta {
     /// [`FORMAT`](super::FORMAT) of the file, a number
     pub(crate) const FORMAT: &str = "format";
+    /// present until all values of an older format have a checksum, see `migrate`
+    pub(crate) const MIGRATING: &str = "migrating";
+    /// the number of durable commits, see `file::commit_counter`
+    pub(crate) const COMMITS: &str = "commits";
     /// id of the node whose file this is, a number
     pub(crate) const NODE: &str = "node";
     /// the group that the file belongs to, [`Group`](crate::Group); none before it was founded or joined

@@ -20,7 +20,13 @@ pub(super) fn run(doctor: &Doctor) -> Result<u8, Failure> {
     let held = doctor.place.look()?;
     let seen = match offline::examine(&held.file) {
         Ok(seen) => seen,
-        Err(error @ (OpenError::Corrupt { .. } | OpenError::Undecodable { .. })) => unreadable(&error),
+        Err(OpenError::Corrupt { path, reason }) => {
+            unreadable(format!("the file is damaged or no Muster file: {reason}"), offline::remedy(&path))
+        }
+        Err(OpenError::Undecodable { message }) => unreadable(
+            message,
+            "Run the release that wrote the file, or restore a backup with `muster restore`.".into(),
+        ),
         Err(error) => return Err(Failure::new(exit::USAGE, error)),
     };
     let text = if doctor.json {
@@ -33,8 +39,8 @@ pub(super) fn run(doctor: &Doctor) -> Result<u8, Failure> {
 }
 
 /// A file in which nothing can be looked at.
-fn unreadable(error: &OpenError) -> Examination {
-    let finding = Finding { kind: Kind::Damage, what: error.to_string(), remedy: offline::ANEW.into() };
+fn unreadable(what: String, remedy: String) -> Examination {
+    let finding = Finding { kind: Kind::Damage, what, remedy };
     Examination { facts: Facts::default(), findings: vec![finding], quarantine: Vec::new() }
 }
 

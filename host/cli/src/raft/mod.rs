@@ -2,6 +2,7 @@
 
 mod doctor;
 mod export;
+mod rebuild;
 mod recover;
 mod remove;
 mod status;
@@ -35,6 +36,12 @@ pub(super) enum Command {
     /// is its name). value is as the node keeps it. `muster restore` reads it in again; of a node that runs, `muster
     /// backup` writes the same rows with a proof that none is missing.
     Export(export::Export),
+    /// Rebuild a stopped member with damaged data from the other members
+    ///
+    /// Asks another member (--server) whether a quorum is running without this one, and changes nothing otherwise. Then moves
+    /// the data file and its snapshots to DATA-DIR/before-rebuild-N; nothing is deleted. Start the node afterwards: it takes
+    /// its old place and gets everything from the others. For a single node, use `muster restore`.
+    Rebuild(rebuild::Rebuild),
     /// Go on with the data of one node when the majority of its cluster is gone for ever
     ///
     /// Makes the stopped node the only member of a new Raft group that has everything this node has, after a copy of
@@ -52,6 +59,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         Command::Remove(remove) => remove::run(&remove),
         Command::Doctor(doctor) => doctor::run(&doctor),
         Command::Export(export) => export::run(&export),
+        Command::Rebuild(rebuild) => rebuild::run(&rebuild),
         Command::Recover(recover) => recover::run(&recover),
     }
 }

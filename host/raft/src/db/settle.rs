@@ -1,9 +1,10 @@
 //! The rows, some of which are late: reading them all the same, and writing them.
 
-use super::{Db, DbError, TxnError};
+use super::{Db, DbError, TxnError, put_meta};
+use crate::checksum;
 use crate::late::{Applying, Layer, Turn};
 use crate::rows::{self, FileRows, LatestRows};
-use crate::tables::{ROWS, numbered};
+use crate::tables::{ROWS, meta, numbered};
 use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
 use std::ops::Bound;
 
@@ -17,8 +18,9 @@ impl Db {
         self.read_file(|txn| work(&LatestRows::new(&waiting, txn)?))
     }
 
-    /// The row under `key`, as it is stored.
+    /// The row under `key`, verified and still encoded.
     pub(crate) fn row(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DbError> {
+        self.ensure_intact()?;
         let waiting = self.late.waiting();
         if let Some(found) = waiting.rows.get(key) {
             return Ok(found.clone());
@@ -26,7 +28,10 @@ impl Db {
         // What does not wait now is in this view, and whoever has rows to add need not wait for the disk.
         let txn = self.with(|database| Ok(database.begin_read()?))?;
         drop(waiting);
-        let read = || Ok(txn.open_table(ROWS)?.get(key)?.map(|value| value.value().to_vec()));
+        let read = || {
+            let stored = txn.open_table(ROWS)?.get(key)?;
+            stored.map(|stored| rows::payload(key, stored.value()).map(<[u8]>::to_vec)).transpose()
+        };
         read().map_err(|error| self.name(error))
     }
 
@@ -55,7 +60,7 @@ impl Db {
         self.write_file(Durability::None, |txn| {
             put(txn, [&waiting.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
             let applied = new.as_ref().map(|new| &new.applied).or(waiting.applied.as_ref());
-            applied.map_or(Ok(()), |applied| rows::seal(txn, applied))?;
+            applied.map_or(Ok(()), |applied| put_meta(txn, meta::APPLIED, applied))?;
             also(txn)
         })?;
         drop(waiting);
@@ -103,7 +108,7 @@ fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnErro
     let [(first, _), _, ..] = run else { return Ok(0) };
     let (mut gap, mut done) = (file.lower_bound_mut(Bound::Included(first))?, 0);
     while let Some((key, Some(value))) = run.get(done) {
-        match gap.insert_before(key, value) {
+        match gap.insert_before(key, checksum::attach(key, value).as_slice()) {
             Err(CursorError::UnorderedKey) => break,
             inserted => inserted.map_err(redb::Error::from)?,
         }
@@ -117,7 +122,6 @@ fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnErro
 mod tests {
     use super::*;
     use crate::db::Txn;
-    use crate::tables::meta;
     use crate::tables::row_key;
     use muster_core::persist::RowKey;
     use rand::prelude::*;
@@ -140,7 +144,7 @@ mod tests {
         change(Some(b"1"));
         assert_eq!(db.row(b"key").unwrap().unwrap(), b"1");
         assert_eq!(db.read_file(in_file).unwrap(), (None, false));
-        assert_eq!(db.read(in_file).unwrap(), (Some(b"1".to_vec()), true));
+        assert_eq!(db.read(in_file).unwrap(), (Some(checksum::attach(b"key", b"1")), true));
         change(None);
         assert_eq!(db.row(b"key").unwrap(), None);
         assert_eq!(db.view().unwrap().read(in_file).unwrap(), (None, true));

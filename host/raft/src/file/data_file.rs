@@ -1,7 +1,9 @@
 //! The data file as redb's storage backend.
 
+use super::page_checksums::PageChecksums;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
+use std::fmt;
 use std::fs::File;
 use std::io;
 use std::ops::Bound;
@@ -15,17 +17,27 @@ pub fn fsyncs() -> u64 {
     FSYNCS.load(Ordering::Relaxed)
 }
 
-/// The file that redb writes to.
-#[derive(Debug)]
+/// Called with a description when a page has changed on the disk.
+type OnCorruption = Box<dyn Fn(&str) + Send + Sync>;
+
+/// The file that redb writes to. A read fails if it returns other bytes than were written.
 pub(crate) struct DataFile {
     file: FileBackend,
+    checksums: PageChecksums,
+    on_corruption: OnCorruption,
 }
 
 impl DataFile {
     /// Opens the file at `path`, or creates it.
-    pub(crate) fn open(path: &Path) -> Result<Self, DatabaseError> {
+    pub(crate) fn open(path: &Path, on_corruption: OnCorruption) -> Result<Self, DatabaseError> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(Self { file: FileBackend::new(file)? })
+        Ok(Self { file: FileBackend::new(file)?, checksums: PageChecksums::default(), on_corruption })
+    }
+}
+
+impl fmt::Debug for DataFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DataFile").field(&self.file).finish()
     }
 }
 
@@ -37,10 +49,16 @@ impl StorageBackend for DataFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read(offset, out)
+        self.file.read(offset, out)?;
+        self.checksums.verify(offset, out).map_err(|page| {
+            let reason = format!("the page at byte {page} does not match its checksum");
+            (self.on_corruption)(&reason);
+            io::Error::new(io::ErrorKind::InvalidData, reason)
+        })
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.checksums.truncate(len);
         self.file.set_len(len)
     }
 
@@ -50,7 +68,13 @@ impl StorageBackend for DataFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.file.write(offset, data)
+        let written = self.file.write(offset, data);
+        match written {
+            Ok(()) => self.checksums.written(offset, data),
+            // The pages hold an unknown mix now, which is no corruption: redb fails from here on and is opened again.
+            Err(_) => self.checksums.truncate(0),
+        }
+        written
     }
 
     fn close(&self) -> io::Result<()> {

@@ -1,23 +1,32 @@
 //! The bytes of a data file, as redb asks for them.
 
+mod commit_counter;
 mod data_file;
 mod overlay;
+mod page_checksums;
 mod unfinished;
 
+pub(crate) use commit_counter::CommitCounter;
 pub(crate) use data_file::DataFile;
 pub use data_file::fsyncs;
 pub(crate) use overlay::Overlay;
 pub(crate) use unfinished::empty_unfinished;
 
-use std::fs::{self, File};
+use crate::room::folder;
+use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// A new file at `path` that loses its name at once, so that nothing is left of it whatever ends the process.
-pub(crate) fn nameless(path: &Path) -> io::Result<File> {
-    let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
-    fs::remove_file(path)?;
-    Ok(file)
+/// Returns `path` with `.suffix` appended.
+pub(crate) fn sibling(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".{suffix}"));
+    name.into()
+}
+
+/// Syncs the directory that contains `path`, which makes its creation or renaming durable.
+pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(folder(path))?.sync_all()
 }
 
 /// Bytes that are kept as a whole when one of them changes. A power of two, and no more than redb's own page.

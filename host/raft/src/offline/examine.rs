@@ -2,17 +2,21 @@
 
 use super::facts::{Examination, Facts, Finding, Kind};
 use super::look_into;
-use crate::db::{TxnError, decode, get_meta};
-use crate::error::OpenError;
+use crate::corruption;
+use crate::db::{TxnError, get_meta};
+use crate::error::{OpenError, rebuild_advice, remedy};
 use crate::group::Group;
+use crate::log_store::entry_of;
 use crate::quarantine::{self, Quarantined};
-use crate::records::{AppliedRecord, EntryRecord, LogIdRecord, MembershipRecord, SnapshotRecord, VoteRecord};
-use crate::rows::change_of;
+use crate::records::{AppliedRecord, LogIdRecord, MembershipRecord, SnapshotRecord, VoteRecord};
+use crate::rows::{change_of, payload};
 use crate::snapshot;
 use crate::tables::{LOG, ROWS, meta};
-use crate::types::{Batch, EncodedCommand, Entry};
+use crate::types::{Batch, EncodedCommand};
 use openraft::EntryPayload;
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata};
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 
@@ -26,9 +30,14 @@ const LISTED: usize = 20;
 /// [`OpenError`]; [`OpenError::Corrupt`] where checksums are wrong, or the file is none of ours.
 pub fn examine(path: &Path) -> Result<Examination, OpenError> {
     let Some((db, node)) = look_into(path)? else { return Ok(Examination::default()) };
+    let recorded =
+        corruption::recorded(path).map_err(|source| OpenError::Io { path: path.to_owned(), source })?;
     let copy = snapshot::current(&db)?;
     let examined = db.read(|txn| {
-        let mut look = Look { txn, facts: Facts { node, ..Facts::default() }, findings: Vec::new() };
+        let mut look = Look { path, txn, facts: Facts { node, ..Facts::default() }, findings: Vec::new() };
+        if let Some(reason) = recorded {
+            look.damage(format!("the node found that the file is damaged: {reason}"));
+        }
         look.at_all(copy)?;
         let quarantine = look.at_quarantine()?;
         Ok(Examination { facts: look.facts, findings: look.findings, quarantine })
@@ -37,6 +46,7 @@ pub fn examine(path: &Path) -> Result<Examination, OpenError> {
 }
 
 struct Look<'a> {
+    path: &'a Path,
     txn: &'a ReadTransaction,
     facts: Facts,
     findings: Vec<Finding>,
@@ -51,7 +61,7 @@ struct Ends {
 
 impl Look<'_> {
     fn damage(&mut self, what: impl Into<String>) {
-        self.findings.push(Finding::damage(what));
+        self.findings.push(Finding { kind: Kind::Damage, what: what.into(), remedy: remedy(self.path) });
     }
 
     /// Of several alike: the first ones, and how many more.
@@ -68,11 +78,10 @@ impl Look<'_> {
     fn decoded<T>(&mut self, read: Result<T, TxnError>) -> Result<Option<T>, TxnError> {
         match read {
             Ok(value) => Ok(Some(value)),
-            Err(TxnError::Undecodable { what, reason }) => {
-                self.damage(format!("{what} cannot be decoded: {reason}"));
+            Err(error) => {
+                self.damage(describe(error)?);
                 Ok(None)
             }
-            Err(error @ TxnError::Redb(_)) => Err(error),
         }
     }
 
@@ -102,7 +111,7 @@ impl Look<'_> {
             ends.snapshot.as_ref().and_then(|snapshot| snapshot.covers.last).map(|id| id.index);
         let membership = self.at_log(&ends)?;
         self.at_ends(&ends);
-        self.at_membership(&membership);
+        self.at_membership(&membership, &ends)?;
         self.at_rows()?;
         match copy {
             Some((record, file)) if record.covers.last == ends.applied.last => self.at_snapshot(&file),
@@ -125,8 +134,7 @@ impl Look<'_> {
                 self.damage(format!("the log has entry {index} where {next} should come next"));
             }
             next = index + 1;
-            let read = decode::<EntryRecord>(value.value(), || format!("log entry {index}"));
-            let Some(entry) = self.decoded(read)?.map(Entry::from) else { continue };
+            let Some(entry) = self.decoded(entry_of(index, value.value()))? else { continue };
             let id = LogIdRecord::from(entry.log_id);
             if id.index != index || id.term < term {
                 self.damage(format!(
@@ -170,11 +178,18 @@ impl Look<'_> {
         let Facts { purged, last_log, applied, snapshot, committed, .. } = self.facts;
         let end = last_log.max(purged);
         if applied < purged {
-            self.damage(format!(
+            let what = format!(
                 "the log was dropped up to entry {}, and the rows have only what came up to {}",
                 shown(purged),
                 shown(applied)
-            ));
+            );
+            if last_log.is_none() && !ends.applied.membership.membership().is_only_voter(self.facts.node) {
+                let remedy =
+                    "A snapshot was not installed. Start the node: it fetches the snapshot again.".into();
+                self.findings.push(Finding { kind: Kind::Damage, what, remedy });
+                return;
+            }
+            self.damage(what);
         }
         if applied > end && snapshot < applied {
             self.damage(format!(
@@ -206,18 +221,22 @@ impl Look<'_> {
         }
     }
 
-    fn at_membership(&mut self, membership: &MembershipRecord) {
+    /// A member that is still joining is not in the membership either, and needs nothing.
+    fn at_membership(&mut self, membership: &MembershipRecord, ends: &Ends) -> Result<(), TxnError> {
         self.facts.members = membership.members();
         self.facts.changing = membership.is_changing();
         let node = self.facts.node;
-        let empty = self.facts.members.is_empty();
-        if !empty && !self.facts.members.iter().any(|member| member.id == node) {
+        let retired: BTreeMap<u64, IgnoredAny> = self.meta(meta::RETIRED)?.unwrap_or_default();
+        let was_member = retired.contains_key(&node)
+            || ends.applied.membership.membership().addresses().contains_key(&node);
+        if was_member && !membership.addresses().contains_key(&node) {
             self.findings.push(Finding {
                 kind: Kind::Membership,
-                what: format!("node {node} is not, or no longer, a member of its group"),
-                remedy: "Start it with an empty data directory to have it let in again.".into(),
+                what: format!("node {node} is no longer a member of its group"),
+                remedy: format!("To have it join again, {}.", rebuild_advice(self.path)),
             });
         }
+        Ok(())
     }
 
     fn at_rows(&mut self) -> Result<(), TxnError> {
@@ -226,7 +245,7 @@ impl Look<'_> {
         let mut wrong = Vec::new();
         for row in rows.iter()? {
             let (key, value) = row?;
-            wrong.extend(undecodable(change_of(key.value(), value.value()))?);
+            wrong.extend(change_of(key.value(), value.value()).err().map(describe).transpose()?);
         }
         self.damages(wrong);
         Ok(())
@@ -240,7 +259,8 @@ impl Look<'_> {
         for row in self.txn.open_table(ROWS)?.iter()? {
             let (key, value) = row?;
             let copied = copy.next()?;
-            same &= copied.is_some_and(|(k, v)| (k.as_slice(), v.as_slice()) == (key.value(), value.value()));
+            let row = payload(key.value(), value.value()).ok();
+            same &= copied.is_some_and(|(k, v)| (k.as_slice(), Some(v.as_slice())) == (key.value(), row));
         }
         if !same || copy.next()?.is_some() {
             self.damage("the snapshot and the rows contain the same entries, and are not the same");
@@ -253,44 +273,52 @@ impl Look<'_> {
         let read = quarantine::all(self.txn);
         let kept = self.decoded(read)?.unwrap_or_default();
         for one in kept.iter().take(LISTED) {
-            self.findings.push(quarantined(one));
+            self.findings.push(quarantined(one, self.path));
         }
         let more = self.facts.quarantined.saturating_sub(kept.len().min(LISTED) as u64);
         if more > 0 {
             let what = format!("{more} more commands are in quarantine");
-            self.findings.push(Finding { kind: Kind::Quarantine, what, remedy: SAME_RELEASE.into() });
+            self.findings.push(Finding {
+                kind: Kind::Quarantine,
+                what,
+                remedy: unknown_command_remedy(self.path),
+            });
         }
         Ok(kept)
     }
 }
 
-const SAME_RELEASE: &str = "Where other members run a newer release, they may have applied it, and the rows of this node \
-                            differ: upgrade it, and start it with an empty data directory at its old address. \
-                            Where all members passed it over, the write did not happen: write it again if it is \
-                            wanted, and put the alert away with clearQuarantine.";
+fn unknown_command_remedy(path: &Path) -> String {
+    format!(
+        "If other members run a newer release, they may have applied it, and the rows of this node differ: upgrade it and {}. \
+         If all members skipped it, the write did not happen: write it again if you need it, and clear the alert with \
+         clearQuarantine.",
+        rebuild_advice(path)
+    )
+}
 
-fn quarantined(one: &Quarantined) -> Finding {
+fn quarantined(one: &Quarantined, path: &Path) -> Finding {
     let Quarantined { index, number, bytes, reason, command } = one;
     let what = format!("command {number} of log entry {index} ({bytes} bytes) is in quarantine: {reason}");
     let known = serde_json::from_str::<EncodedCommand>(command).is_ok_and(|command| command.decode().is_ok());
     let remedy = match known {
-        false => SAME_RELEASE,
-        true => {
-            "This release knows it, the one that ran before did not: members of this release have applied it, and the \
-             rows of this node differ from theirs. Start it with an empty data directory at its old address."
-        }
+        false => unknown_command_remedy(path),
+        true => format!(
+            "This release knows the command. If other members have applied it, the rows of this node differ from theirs: {}. If \
+             all members skipped it, or this is a single node, the write did not happen: write it again if you need it, and \
+             clear the alert with clearQuarantine.",
+            rebuild_advice(path)
+        ),
     };
-    Finding { kind: Kind::Quarantine, what, remedy: remedy.into() }
+    Finding { kind: Kind::Quarantine, what, remedy }
 }
 
-/// What cannot be decoded, in words.
-fn undecodable<T>(read: Result<T, TxnError>) -> Result<Option<String>, TxnError> {
-    match read {
-        Ok(_) => Ok(None),
-        Err(TxnError::Undecodable { what, reason }) => {
-            Ok(Some(format!("{what} cannot be decoded: {reason}")))
-        }
-        Err(error @ TxnError::Redb(_)) => Err(error),
+/// Describes a value that is corrupt or cannot be decoded. I/O errors are passed on.
+fn describe(error: TxnError) -> Result<String, TxnError> {
+    match error {
+        TxnError::Undecodable { what, reason } => Ok(format!("{what} cannot be decoded: {reason}")),
+        TxnError::Corrupt(reason) => Ok(reason),
+        TxnError::Redb(_) => Err(error),
     }
 }
 

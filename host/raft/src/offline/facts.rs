@@ -75,20 +75,8 @@ pub enum Kind {
     Membership,
 }
 
-/// What to do about data that are no good.
-pub const ANEW: &str = "Do not start the node on them: move the data directory away. Where other members hold the data, start \
-                        the node with an empty one at its old address: it takes its place, and gets everything from them. \
-                        The directory of a node that is alone is made of a backup, by `muster restore`. Never give a \
-                        member an older copy of its data.";
-
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}\n   {}", self.what, self.remedy)
-    }
-}
-
-impl Finding {
-    pub(super) fn damage(what: impl Into<String>) -> Self {
-        Self { kind: Kind::Damage, what: what.into(), remedy: ANEW.into() }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! [`examine()`] and [`export()`] write nothing to the file, not even the repair that one needs whose node was killed: what
 //! they write goes to an overlay in memory. [`recover()`] changes it, after a copy was made.
-//! [`restore()`] makes a new one.
+//! [`restore()`] makes a new one, and [`set_aside()`] moves one out of the way.
 //!
 //! These functions wait for the disk: they are for a command line, not for a node.
 
@@ -11,12 +11,15 @@ mod export;
 mod facts;
 mod recover;
 mod restore;
+mod set_aside;
 
+pub use crate::error::remedy;
 pub use examine::examine;
 pub use export::{ExportError, Exported, export};
-pub use facts::{ANEW, Examination, Facts, Finding, Kind};
+pub use facts::{Examination, Facts, Finding, Kind};
 pub use recover::{RecoverError, Recovered, recover};
 pub use restore::{RestoreError, Restored, Watch, restore};
+pub use set_aside::set_aside;
 
 use crate::db::Db;
 use crate::error::{OpenError, guarded};

@@ -2,12 +2,13 @@
 
 use super::recover::UNKNOWN_ADDRESS;
 use crate::backup::{Head, Item, Piece, ReadError, Reader};
+use crate::checksum;
 use crate::db::{Db, DbError, TxnError, put_meta};
 use crate::error::OpenError;
 use crate::group::Group;
 use crate::records::{AppliedRecord, LogIdRecord, MembershipRecord, StoredMembershipRecord, VoteRecord};
 use crate::room::folder;
-use crate::rows::{seal, stored};
+use crate::rows::stored;
 use crate::tables::{ROWS, meta};
 use crate::types::{LogId, Vote};
 use muster_core::persist::Change;
@@ -187,6 +188,7 @@ impl Portion {
             }
             Ok((_, None)) => Err(unfit("removes a row".into())),
             Err(TxnError::Undecodable { what, reason }) => Err(unfit(format!("{what}: {reason}"))),
+            Err(TxnError::Corrupt(reason)) => Err(unfit(reason)),
             Err(TxnError::Redb(error)) => Err(unfit(error.to_string())),
         }
     }
@@ -199,7 +201,7 @@ impl Portion {
         let twice = db.write(Durability::Immediate, |txn| {
             let mut table = txn.open_table(ROWS)?;
             for (line, key, value) in &self.rows {
-                if table.insert(key.as_slice(), value.as_slice())?.is_some() {
+                if table.insert(key.as_slice(), checksum::attach(key, value).as_slice())?.is_some() {
                     return Ok(Some(*line));
                 }
             }
@@ -218,7 +220,7 @@ fn found(txn: &WriteTransaction, node: u64, group: Group) -> Result<(), TxnError
     let covers = AppliedRecord { last: Some(last), membership: StoredMembershipRecord::of(last, only) };
     put_meta(txn, meta::GROUP, &group)?;
     put_meta(txn, meta::VOTE, &VoteRecord::from(&Vote::new_committed(term, node)))?;
-    seal(txn, &covers)?;
+    put_meta(txn, meta::APPLIED, &covers)?;
     put_meta(txn, meta::COMMITTED, &last)?;
     put_meta(txn, meta::PURGED, &last)
 }

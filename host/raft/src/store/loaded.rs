@@ -22,6 +22,9 @@ pub enum NotLoaded {
     /// The other members reject its data directory.
     #[error("the other members refuse its data directory (see its log)")]
     Refused(Refusal),
+    /// Its data file is [corrupt](Store::corruption).
+    #[error("its data file is damaged (see its log)")]
+    Corrupt,
     /// The store has failed.
     #[error("its store has failed (see its log)")]
     Failed(Failure),
@@ -34,6 +37,7 @@ impl Store {
     /// [`NotLoaded`], whose text is fit for clients.
     pub fn check_loaded(&self) -> Result<(), NotLoaded> {
         let conduct = &self.0.parts.conduct;
+        self.ensure_intact().map_err(|_| NotLoaded::Corrupt)?;
         if let Some(failure) = self.0.failed.borrow().clone() {
             return Err(NotLoaded::Failed(failure));
         }

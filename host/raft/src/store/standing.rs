@@ -43,6 +43,10 @@ impl Store {
     /// [`Unrecognised`]. A refusal has to be told to the other end, which hands it to [`Store::refused`].
     pub fn recognise<'a>(&'a self, claim: &'a Claim) -> BoxFuture<'a, Result<Presence, Unrecognised>> {
         Box::pin(async move {
+            if self.ensure_intact().is_err() {
+                // It cannot note the claim, and takes no part in Raft. The link still carries its status and ephemeral instances.
+                return Ok(Presence::default());
+            }
             let (members, replicated) = {
                 let engine = self.0.engine.load();
                 let metrics = engine.metrics.borrow();
@@ -106,6 +110,7 @@ impl Store {
     /// # Errors
     /// What [`Store::propose`] would answer.
     pub fn is_writable(&self) -> Result<(), ProposeError> {
+        self.ensure_intact()?;
         let conduct = &self.0.parts.conduct;
         if let Some(refusal) = conduct.refusal() {
             return Err(ProposeError::Refused { reason: refusal.to_string() });

@@ -186,7 +186,7 @@ impl RaftStatus {
         let members = members(metrics);
         let is_alive =
             |id: &NodeId| if *id == metrics.id { !deserted(metrics) } else { silence < LEADER_TIMEOUT };
-        let leader = metrics.current_leader.filter(is_alive);
+        let leader = metrics.current_leader.filter(|id| metrics.running_state.is_ok() && is_alive(id));
         Self {
             node_id: metrics.id,
             role: role(metrics),

@@ -3,7 +3,7 @@
 //! openraft ends at the first error of the storage, and redb takes nothing more after one of the system: a full disk, a
 //! line to the disk that was gone for a moment. Neither says anything about the data, so the file is opened again, as
 //! after a crash. What is known of the rows outside goes on from where it was. Only what opening again does not heal
-//! ends the store for good.
+//! ends the store for good. A corrupt file is never opened again: see `corruption`.
 
 use crate::conduct::Conduct;
 use crate::db::blocking;
@@ -37,16 +37,27 @@ const KEPT_MOST: u64 = 16 << 20;
 pub(crate) async fn supervise(shared: Weak<Shared>) {
     let mut breaks: Vec<Instant> = Vec::new();
     loop {
-        let Some(engine) = shared.upgrade().map(|shared| shared.engine.load_full()) else { return };
-        let reason = engine.broken().await;
+        let Some(current) = shared.upgrade() else { return };
+        let (engine, corruption) = (current.engine.load_full(), current.parts.db.corruption().clone());
+        drop(current);
+        let reason = tokio::select! {
+            reason = engine.broken() => reason,
+            () = corruption.raised() => String::new(),
+        };
         drop(engine);
         let Some(shared) = shared.upgrade() else { return };
+        if Store(shared.clone()).stop_if_corrupt().await {
+            return;
+        }
         tracing::error!(reason, "the store failed; it is opened again");
         breaks.retain(|at| at.elapsed() < OFTEN);
         breaks.push(Instant::now());
         shared.fault.store(Some(Arc::new(reason.clone())));
         let often = breaks.len() > OFTEN_MOST && !shared.parts.conduct.is_short_of_room();
         let opened = if often { Err("it fails again and again".into()) } else { open_again(&shared).await };
+        if Store(shared.clone()).stop_if_corrupt().await {
+            return;
+        }
         match opened {
             Ok(()) => {
                 shared.fault.store(None);

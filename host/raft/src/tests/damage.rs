@@ -1,53 +1,191 @@
-//! A file that is not what was written.
+//! A single node whose file does not hold what was written.
 
-use crate::db::put_meta;
-use crate::{OpenError, RaftOptions, Store};
-use muster_core::persist::Command;
-use muster_core::{Instance, ServiceKey};
-use redb::Durability;
-use std::path::Path;
+use crate::backup::Writer;
+use crate::db::{Db, DbError};
+use crate::log_store::entries;
+use crate::offline::{self, Kind};
+use crate::tables::{LOG, ROWS, row_key};
+use crate::{OpenError, ProposeError, RaftOptions, Role, Store};
+use muster_core::Millis;
+use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5};
+use muster_core::persist::{Command, Row, RowKey};
+use redb::{Durability, ReadableTable};
+use std::fs::{self, File};
+use std::ops::Bound;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tempfile::TempDir;
 use tokio::sync::mpsc;
 
-/// A store over the file at `path`, whose channel is read by nobody.
-async fn open(path: &Path) -> Result<Store, OpenError> {
-    let options = RaftOptions { path: path.to_owned(), ..RaftOptions::default() };
-    Ok(Store::open(options, mpsc::channel(1_000).0).await?.0)
+/// Opens a single node whose changes nobody follows.
+pub(super) async fn open(path: &Path) -> Result<Store, OpenError> {
+    let options = RaftOptions { path: path.to_owned(), node_id: None, ..RaftOptions::default() };
+    let (store, rows) = Store::open(options, mpsc::channel(1).0).await?;
+    rows.all().await?;
+    Ok(store)
 }
 
-fn register(number: u8) -> Command {
-    let instance = Instance { ephemeral: false, ..Instance::new(&format!("127.0.0.{number}"), 1) };
-    Command::RegisterInstance { service: ServiceKey::new("", "", "orders"), instance }
+fn config(number: u32) -> ConfigKey {
+    ConfigKey::new("", "G", &format!("name-{number:04}"))
 }
 
-/// Changes a letter wherever `text` is in the file: some places are of pages that nothing uses any more.
-fn damage(path: &Path, text: &[u8]) {
-    let mut bytes = std::fs::read(path).unwrap();
-    let mut from = 0;
-    while let Some(at) = bytes[from..].windows(text.len()).position(|window| window == text) {
-        bytes[from + at] = b'X';
-        from += at + 1;
+pub(super) fn content_key(number: u32) -> RowKey {
+    RowKey::ConfigText(config(number), String::new())
+}
+
+/// The start of the content of configuration `number`.
+pub(super) fn marker(number: u32) -> String {
+    format!("content-{number:04}")
+}
+
+/// About 5 KB, so that it has a page of its own.
+pub(super) fn content(number: u32) -> String {
+    marker(number) + &number.to_string().repeat(5_000)[..5_000]
+}
+
+pub(super) fn publish(number: u32) -> Command {
+    let (text, md5) = (content(number), Md5([0; 16]));
+    let act = Act::Publish { text, md5, given: Box::default(), gray: None, only_if: None };
+    let keep = Keep { since: Millis(0), bytes: u64::MAX };
+    Edit { key: config(number), act, at: Millis(1), user: None, ip: "127.0.0.1".into(), keep }.command()
+}
+
+/// Flips a bit of `text` wherever it occurs in the file, in place. Some places are in pages that are no longer used.
+pub(super) fn damage(path: &Path, text: &str) {
+    let (bytes, file) = (fs::read(path).unwrap(), File::options().write(true).open(path).unwrap());
+    for at in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(text.as_bytes())) {
+        file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
     }
-    assert!(from > 0);
-    std::fs::write(path, bytes).unwrap();
 }
 
-/// A file with one instance, larger than the page cache.
-async fn written(path: &Path) {
-    let store = open(path).await.unwrap();
-    store.propose(register(1)).await.unwrap();
-    let db = store.db_for_tests();
-    db.write(Durability::None, |txn| put_meta(txn, "filling", &"x".repeat(9 << 20))).unwrap();
-    store.shutdown().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_file_is_refused_by_every_start() {
+/// Returns a running node with 10 configurations, all of them on the disk.
+async fn running() -> (TempDir, PathBuf, Store) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("muster.redb");
-    written(&path).await;
-    damage(&path, b"127.0.0.1:1");
+    let store = open(&path).await.unwrap();
+    for number in 0..10 {
+        store.propose(publish(number)).await.unwrap();
+    }
+    store.shutdown().await.unwrap();
+    let store = open(&path).await.unwrap();
+    (folder, path, store)
+}
+
+/// Checks that `store` has stopped serving, and that no later start forgets why.
+async fn assert_disabled_for_good(store: Store, path: &Path) {
+    let found = store.corruption().expect("a finding");
+    assert!(found.what.contains("is damaged") && found.remedy.contains("muster restore"), "{found:?}");
+    assert!(store.get(&content_key(9)).await.is_err() && store.get(&content_key(99)).await.is_err());
+    assert!(matches!(store.propose(publish(10)).await, Err(ProposeError::Refused { .. })));
+    assert!(store.is_writable().is_err() && store.read_barrier().await.is_err());
+    let stopped = async {
+        while store.status().role != Role::Stopped {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), stopped).await.expect("it gives up leadership");
+    store.shutdown().await.unwrap();
+    for _ in 0..2 {
+        let refused = open(path).await.unwrap_err();
+        assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused}");
+        assert!(refused.to_string().contains("muster raft rebuild --data-dir"), "{refused}");
+    }
+    match offline::examine(path) {
+        Ok(seen) => assert_eq!(seen.findings[0].kind, Kind::Damage),
+        Err(error) => assert!(matches!(error, OpenError::Corrupt { .. }), "{error}"),
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_file_is_refused_by_every_start() {
+    let (_folder, path, store) = running().await;
+    store.shutdown().await.unwrap();
+    damage(&path, &marker(0));
     for _ in 0..2 {
         let refused = open(&path).await.unwrap_err();
         assert!(matches!(refused, OpenError::Corrupt { .. }), "{refused}");
     }
+}
+
+#[tokio::test]
+async fn a_damaged_value_or_key_is_an_error_and_never_a_missing_row() {
+    for text in [marker(0), "name-0000".to_owned()] {
+        let (_folder, path, store) = running().await;
+        assert_eq!(store.get(&content_key(0)).await, Ok(Some(Row::Text(content(0)))));
+        damage(&path, &text);
+        assert!(store.get(&content_key(0)).await.is_err(), "{text}");
+        assert_disabled_for_good(store, &path).await;
+    }
+}
+
+/// Changes a stored value and gives its page a valid checksum, as damage in memory would.
+fn tamper(stored: &[u8]) -> Vec<u8> {
+    let mut stored = stored.to_vec();
+    let middle = stored.len() / 2;
+    stored[middle] ^= 1;
+    stored
+}
+
+fn tamper_with_row(db: &Db) {
+    let key = row_key(&content_key(0));
+    let written = db.write(Durability::Immediate, |txn| {
+        let mut rows = txn.open_table(ROWS)?;
+        let stored = tamper(rows.get(key.as_slice())?.unwrap().value());
+        rows.insert(key.as_slice(), stored.as_slice())?;
+        Ok(())
+    });
+    written.unwrap();
+}
+
+#[tokio::test]
+async fn a_row_with_a_wrong_checksum_is_neither_served_nor_applied_nor_copied() {
+    for reader in ["get", "apply", "snapshot", "backup"] {
+        let (_folder, path, store) = running().await;
+        tamper_with_row(store.db_for_tests());
+        let failed = match reader {
+            "get" => store.get(&content_key(0)).await.is_err(),
+            // It would copy the content into the history.
+            "apply" => store.propose(publish(0)).await.is_err(),
+            "snapshot" => store.snapshot_now().await.is_err(),
+            _ => {
+                let moment = store.hold(0).await.unwrap();
+                moment.write(&mut Writer::new(Vec::new(), moment.head()).unwrap()).is_err()
+            }
+        };
+        assert!(failed, "{reader}");
+        assert!(store.db_for_tests().copies().list().unwrap().is_empty(), "{reader}");
+        assert_disabled_for_good(store, &path).await;
+    }
+}
+
+#[tokio::test]
+async fn a_log_entry_with_a_wrong_checksum_is_not_returned() {
+    let (_folder, path, store) = running().await;
+    let db = store.db_for_tests();
+    let written = db.write(Durability::Immediate, |txn| {
+        let mut log = txn.open_table(LOG)?;
+        let stored = tamper(log.get(9)?.unwrap().value());
+        log.insert(9, stored.as_slice())?;
+        Ok(())
+    });
+    written.unwrap();
+    let read = db.read(|txn| entries(txn, (Bound::Unbounded, Bound::Unbounded), usize::MAX));
+    assert!(matches!(read, Err(DbError::Corrupt { reason, .. }) if reason.contains("log entry 9")));
+    assert_disabled_for_good(store, &path).await;
+}
+
+#[tokio::test]
+async fn a_finding_is_remembered_even_if_the_file_verifies() {
+    let (_folder, path, store) = running().await;
+    store.verify(vec![content_key(0)], Box::new(|_| Ok(()))).await.unwrap();
+    assert!(store.verify(vec![content_key(0)], Box::new(|_| Err("wrong MD5".into()))).await.is_err());
+    assert_disabled_for_good(store, &path).await;
+    assert!(offline::examine(&path).unwrap().findings[0].what.contains("wrong MD5"));
+
+    let before = fs::read(&path).unwrap();
+    let moved = offline::set_aside(&path).unwrap().join("muster.redb");
+    assert!(fs::read(&moved).unwrap() == before);
+    assert!(offline::examine(&moved).unwrap().findings[0].what.contains("wrong MD5"));
+    open(&path).await.unwrap().shutdown().await.unwrap();
 }

@@ -1,8 +1,11 @@
 //! openraft's own storage test suite, on our storage; and what only the inside can break.
 
 mod cluster;
+mod corruption;
 mod damage;
+mod install;
 mod lives;
+mod migration;
 mod net;
 mod quarantine;
 mod recovered;
@@ -61,7 +64,7 @@ async fn a_row_that_cannot_be_read_stops_the_store_and_says_so() {
     let key = row_key(&RowKey::Instance(service.clone(), "10.0.0.1:1".into()));
     let db = store.db_for_tests();
     db.write(redb::Durability::None, |txn| {
-        txn.open_table(ROWS)?.insert(key.as_slice(), &b"nonsense"[..])?;
+        txn.open_table(ROWS)?.insert(key.as_slice(), &br#"{"nonsense":1}"#[..])?;
         Ok(())
     })
     .unwrap();

@@ -9,7 +9,7 @@ use std::io;
 use std::path::Path;
 
 /// Nothing but rows.
-struct RowsAlone;
+pub(super) struct RowsAlone;
 
 impl Watch for RowsAlone {
     fn file(&mut self, piece: &Piece) -> io::Result<()> {

@@ -157,7 +157,7 @@ async fn a_file_that_contradicts_itself() {
     assert!(matches!(recover(&gap), Err(RecoverError::Damaged { .. })));
 
     let entry = copy("entry");
-    change(&entry, |txn| drop(txn.open_table(LOG).unwrap().insert(last - 1, &b"{}"[..]).unwrap()));
+    change(&entry, |txn| drop(txn.open_table(LOG).unwrap().insert(last - 1, &br#"{"id":1}"#[..]).unwrap()));
     finds(&entry, Kind::Damage, &[&format!("log entry {}", last - 1), "cannot be decoded"]);
 
     let short = copy("short");

@@ -74,11 +74,40 @@ async fn a_file_with_a_damaged_byte_is_refused_or_was_not_damaged_where_it_matte
 }
 
 #[tokio::test]
+async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    let node = Node::open(options(&path("muster.redb"))).await;
+    node.store.propose(register("acknowledged", "127.0.0.1", 1)).await.unwrap();
+    let mut bytes = std::fs::read(path("muster.redb")).unwrap();
+    let counter = std::fs::read(path("muster.redb.commits")).unwrap();
+    node.shutdown().await;
+    let killed = |name: &str, bytes: &[u8]| {
+        std::fs::write(path(name), bytes).unwrap();
+        std::fs::write(path(&format!("{name}.commits")), &counter).unwrap();
+        path(name)
+    };
+    assert_eq!(open(options(&killed("intact.redb", &bytes))).await.unwrap().len(), 1);
+
+    let at = bytes.windows(12).position(|text| text == b"acknowledged").unwrap();
+    bytes[at] ^= 1;
+    let damaged = killed("damaged.redb", &bytes);
+    assert!(matches!(muster_raft::offline::examine(&damaged), Err(OpenError::Corrupt { .. })));
+    for _ in 0..2 {
+        let error = refused(&damaged).await;
+        assert!(error.to_string().contains("its last commit"), "{error}");
+    }
+    // Without the counter it looks like a commit that was torn, and never acknowledged.
+    std::fs::remove_file(path("damaged.redb.commits")).unwrap();
+    assert!(open(options(&damaged)).await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn a_file_of_a_newer_version() {
     let (_directory, path) = written().await;
-    put_meta(&path, "format", "3");
+    put_meta(&path, "format", "4");
     let error = refused(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 3, supported: 2, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 4, supported: 3, .. }), "{error:?}");
 }
 
 #[tokio::test]

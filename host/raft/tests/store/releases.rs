@@ -2,10 +2,9 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::support::{Node, RowsAlone, options, register};
-use muster_core::persist::{Command, Reply};
+use muster_core::persist::Reply;
 use muster_raft::backup::Reader;
 use muster_raft::offline;
-use redb::{Database, ReadableDatabase, TableDefinition};
 use serde_json::Value;
 use std::fs::File;
 use std::io::BufReader;
@@ -68,7 +67,7 @@ async fn is_as_it_was(release: &Path, file: &str, path: &Path, is_kept: impl Fn(
 #[tokio::test]
 async fn files_of_every_release_hold_what_they_held() {
     let releases = releases();
-    for first_of_its_format in ["0.1.0", "0.1.0-appended"] {
+    for first_of_its_format in ["0.1.0", "0.1.0-appended", "2651325", "0.1.0-checksums"] {
         assert!(releases.iter().any(|release| release.ends_with(first_of_its_format)), "{releases:?}");
     }
     for release in releases {
@@ -76,28 +75,6 @@ async fn files_of_every_release_hold_what_they_held() {
         opens_as_it_was(&release, "killed.redb").await;
         is_restored_as_it_was(&release, "backup.jsonl").await;
         is_restored_as_it_was(&release, "export.jsonl").await;
-    }
-}
-
-fn format_of(path: &Path) -> u32 {
-    let database = Database::open(path).unwrap();
-    let meta =
-        database.begin_read().unwrap().open_table(TableDefinition::<&str, &[u8]>::new("meta")).unwrap();
-    serde_json::from_slice(meta.get("format").unwrap().unwrap().value()).unwrap()
-}
-
-#[tokio::test]
-async fn a_file_keeps_its_format_until_a_former_release_would_misread_it() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("muster.redb");
-    for (command, format) in [(register("orders", "127.0.0.1", 1), 1), (Command::AppendPast, 2)] {
-        let node = Node::open(options(&path)).await;
-        node.store.propose(command).await.unwrap();
-        node.shutdown().await;
-        let (mut export, restored) = (Vec::new(), directory.path().join(format!("{format}.redb")));
-        offline::export(&path, &mut export).unwrap();
-        offline::restore(&mut Reader::new(export.as_slice()), &restored, None, &mut RowsAlone).unwrap();
-        assert_eq!((format_of(&path), format_of(&restored)), (format, format));
     }
 }
 

@@ -1,0 +1,88 @@
+//! `muster raft rebuild`.
+
+use super::super::node_api::Server;
+use super::super::{Failure, exit, print_line, runtime};
+use super::Place;
+use http::Method;
+use hyper::body::Bytes;
+use muster_raft::offline;
+use serde_json::Value;
+
+const STATUS: &str = "/v3/admin/muster/status";
+/// The smallest group that has a quorum without one of its members.
+const MIN_VOTERS: usize = 3;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Rebuild {
+    #[command(flatten)]
+    place: Place,
+    #[command(flatten)]
+    server: Server,
+}
+
+pub(super) fn run(rebuild: &Rebuild) -> Result<u8, Failure> {
+    let held = rebuild.place.hold()?;
+    let refused = |why: String| Failure::new(exit::FAILED, format!("nothing was changed: {why}"));
+    // A damaged file may not tell its group.
+    let group = offline::examine(&held.file).ok().and_then(|seen| seen.facts.group);
+    let status = runtime()?.block_on(rebuild.server.ask(Method::GET, STATUS, Bytes::new())).map_err(|why| {
+        refused(format!("cannot ask another member whether the cluster has the data; pass its URL with --server. {why}"))
+    })?;
+    check_others(&status, group.as_deref()).map_err(refused)?;
+    let kept = offline::set_aside(&held.file).map_err(|error| {
+        Failure::new(exit::FAILED, format!("cannot move {} aside: {error}", held.file.display()))
+    })?;
+    print_line(&format!(
+        "Moved the durable data to {}.\nStart the node: it takes its old place and gets everything from the other members. Delete \
+         that directory once `muster status` says that all is well.",
+        kept.display()
+    ));
+    Ok(exit::OK)
+}
+
+/// Checks that the member with this `status` belongs to a quorum of `group`. A quorum has every acknowledged write.
+fn check_others(status: &Value, group: Option<&str>) -> Result<(), String> {
+    let raft = &status["raft"];
+    if let Some(group) = group.filter(|group| raft["group"] != *group) {
+        return Err(format!("the node at --server does not belong to this member's Raft group {group}"));
+    }
+    let voters =
+        raft["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true).count();
+    if voters < MIN_VOTERS {
+        return Err(format!(
+            "the group has {voters} voters, so it has no quorum without this one. Use `muster raft recover` on an intact member, \
+             or `muster restore`"
+        ));
+    }
+    for fact in [&status["dataCurrent"], &status["writesPossible"]] {
+        if fact["ok"] != true {
+            return Err(format!(
+                "the other members cannot confirm that they have all data: {}. Start them and try again",
+                fact["reason"].as_str().unwrap_or("no reason was given")
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn data_is_only_moved_aside_while_a_quorum_of_the_same_group_is_up() {
+        let voter = json!({"voter": true});
+        let healthy = json!({
+            "dataCurrent": {"ok": true}, "writesPossible": {"ok": true},
+            "raft": {"group": "00ab", "members": [voter, voter, voter]},
+        });
+        assert_eq!((check_others(&healthy, Some("00ab")), check_others(&healthy, None)), (Ok(()), Ok(())));
+        assert!(check_others(&healthy, Some("00cd")).is_err());
+        for pointer in ["/dataCurrent/ok", "/writesPossible/ok", "/raft/members/2/voter"] {
+            let mut status = healthy.clone();
+            *status.pointer_mut(pointer).unwrap() = false.into();
+            assert!(check_others(&status, None).is_err(), "{pointer}");
+        }
+    }
+}

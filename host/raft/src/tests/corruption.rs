@@ -1,0 +1,318 @@
+//! Seeded corruption of a cluster: bytes flip in the files of running and stopped members, disks are replaced, and backups are
+//! taken and restored. One member is damaged at a time. No wrong value may be served, and no acknowledged write may be lost.
+//!
+//! `SEEDS=50` runs more seeds, `SEED=7` one of them. A seed fixes the order of the faults; timing and file layout still vary.
+
+use super::damage::{self, content, content_key, marker, publish};
+use super::net::{Connecting, Net, Place, Port};
+use super::restored::RowsAlone;
+use crate::backup::{Reader, Writer};
+use crate::copies::Copies;
+use crate::{OpenError, RaftOptions, Role, Store, offline};
+use muster_core::persist::{Row, RowKey};
+use rand::prelude::*;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+const PLACES: [Place; 3] = [1, 2, 3];
+const DEADLINE: Duration = Duration::from_secs(120);
+/// The page with redb's header, which `tests/store/refused.rs` damages.
+const HEADER_BYTES: usize = 4_096;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// damages the leader, then has a lagging follower catch up
+    RunningLeader,
+    RunningMember,
+    StoppedMember,
+    /// damages the leader's snapshot file, then replaces a follower's disk
+    SnapshotFile,
+}
+
+struct Cluster {
+    directory: tempfile::TempDir,
+    net: Net,
+    _connecting: Connecting,
+    stores: BTreeMap<Place, Store>,
+    random: StdRng,
+    /// Configurations below this number have been acknowledged.
+    acknowledged: u32,
+    /// How often a member refused its damaged file.
+    findings: u32,
+}
+
+fn address(place: Place) -> String {
+    format!("127.0.0.{place}:7848")
+}
+
+/// Polls until `attempt` returns a value.
+async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        if let Some(value) = attempt().await {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+impl Cluster {
+    async fn found(seed: u64) -> Self {
+        let net = Net::default();
+        let mut cluster = Self {
+            directory: tempfile::tempdir().unwrap(),
+            _connecting: net.connect(),
+            net,
+            stores: BTreeMap::new(),
+            random: StdRng::seed_from_u64(seed),
+            acknowledged: 0,
+            findings: 0,
+        };
+        for place in PLACES {
+            fs::create_dir(cluster.path(place).parent().unwrap()).unwrap();
+            cluster.start(place).await.unwrap();
+        }
+        let members = cluster.stores.iter().map(|(place, store)| (store.node_id(), address(*place)));
+        cluster.stores[&1].found(members.collect()).await.unwrap();
+        cluster
+    }
+
+    fn path(&self, place: Place) -> PathBuf {
+        self.directory.path().join(format!("{place}/muster.redb"))
+    }
+
+    async fn start(&mut self, place: Place) -> Result<(), OpenError> {
+        let options = RaftOptions {
+            path: self.path(place),
+            node_id: None,
+            address: address(place),
+            bootstrap: false,
+            snapshot_after: 10,
+            keep_entries: 1,
+            ..RaftOptions::default()
+        };
+        let port = Arc::new(Port(self.net.clone(), place));
+        let (store, rows) = Store::open_on(Some(port), options, mpsc::channel(1).0).await?;
+        for change in rows.all().await.unwrap() {
+            if let Some(Row::Text(text)) = change.row {
+                assert!(
+                    (0..=self.acknowledged).any(|number| text == content(number)),
+                    "a wrong content is loaded"
+                );
+            }
+        }
+        self.net.enter(place, &store);
+        store.introduced().await.unwrap();
+        self.stores.insert(place, store);
+        Ok(())
+    }
+
+    async fn stop(&mut self, place: Place) {
+        let store = self.stores.remove(&place).unwrap();
+        store.disconnects();
+        self.net.leave(place);
+        // Closing may be the first to read a damaged page.
+        let _ = store.shutdown().await;
+    }
+
+    /// Starts a stopped member, and rebuilds it if it refuses its file.
+    async fn start_or_rebuild(&mut self, place: Place) {
+        // A snapshot that was being built keeps the file open for a moment.
+        let started = eventually("the file is free", async || {
+            Some(self.start(place).await).filter(|started| !matches!(started, Err(OpenError::InUse { .. })))
+        });
+        match started.await {
+            Ok(()) => {}
+            Err(OpenError::Corrupt { .. }) => {
+                self.findings += 1;
+                self.rebuild(place).await;
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    async fn rebuild(&mut self, place: Place) {
+        offline::set_aside(&self.path(place)).unwrap();
+        self.start(place).await.unwrap();
+        let id = self.stores[&place].node_id();
+        eventually("the rebuilt member votes", async || {
+            let leader = &self.stores[&self.leader().await];
+            timeout(Duration::from_secs(10), leader.admit(id, &address(place))).await.ok()?.ok()?;
+            let members = leader.status().members;
+            (members.len() == PLACES.len() && members.iter().any(|one| one.id == id && one.voter))
+                .then_some(())
+        })
+        .await;
+    }
+
+    async fn leader(&self) -> Place {
+        let leads = |store: &Store| store.status().role == Role::Leader && store.is_writable().is_ok();
+        eventually("a member leads", async || Some(*self.stores.iter().find(|(_, store)| leads(store))?.0))
+            .await
+    }
+
+    /// Publishes new configurations. Like a client, it repeats a write whose outcome is unknown.
+    async fn write(&mut self, count: u32) {
+        for _ in 0..count {
+            eventually("a write is acknowledged", async || {
+                self.stores[&self.leader().await].propose(publish(self.acknowledged)).await.ok()
+            })
+            .await;
+            self.acknowledged += 1;
+        }
+    }
+
+    /// Flips bits in place: of one content wherever it occurs, of one name, or at random.
+    fn flip(&mut self, path: &Path) {
+        let number = self.random.random_range(0..self.acknowledged);
+        let mut random = StdRng::from_rng(&mut self.random);
+        match random.random_range(0..4) {
+            0 => damage::damage(path, &marker(number)),
+            1 => damage::damage(path, &format!("name-{number:04}")),
+            // The start of a page holds its structure: the number of entries, offsets and child pointers.
+            kind => {
+                let (bytes, file) =
+                    (fs::read(path).unwrap(), File::options().write(true).open(path).unwrap());
+                let is_target = |at: &usize| bytes[*at] != 0 && (kind == 2 || at % 4_096 < 32);
+                for at in (HEADER_BYTES..bytes.len()).filter(is_target).choose_multiple(&mut random, 12) {
+                    file.write_all_at(&[bytes[at] ^ (1 << random.random_range(0..8))], at as u64).unwrap();
+                }
+            }
+        }
+    }
+
+    /// Reads everything from a member, and from a backup of it. Only a corrupt member may fail.
+    async fn check(&self, place: Place) {
+        let store = &self.stores[&place];
+        let current =
+            async || (store.read_barrier().await.is_ok() || store.corruption().is_some()).then_some(());
+        eventually("the member is current", current).await;
+        let backup = eventually("the member can be read", async || {
+            let backup = if self.serves_everything(store).await { backup(store).await } else { None };
+            (backup.is_some() || store.corruption().is_some()).then_some(backup)
+        });
+        let Some(backup) = backup.await else { return };
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("muster.redb");
+        offline::restore(&mut Reader::new(backup.as_slice()), &path, None, &mut RowsAlone).unwrap();
+        let restored = damage::open(&path).await.unwrap();
+        assert!(self.serves_everything(&restored).await);
+        restored.shutdown().await.unwrap();
+    }
+
+    /// Returns whether every read succeeded. Panics if one returns something else than was acknowledged.
+    async fn serves_everything(&self, store: &Store) -> bool {
+        let mut complete = true;
+        for number in 0..self.acknowledged {
+            match store.get(&content_key(number)).await {
+                Ok(row) => {
+                    assert!(row == Some(Row::Text(content(number))), "content {number} is wrong or lost")
+                }
+                Err(_) => complete = false,
+            }
+            if let Ok(Some(Row::Text(text))) = store.get(&RowKey::PastText(number.into())).await {
+                assert!(
+                    (0..self.acknowledged).any(|number| text == content(number)),
+                    "history {number} is wrong"
+                );
+            }
+        }
+        complete
+    }
+
+    async fn inject(&mut self, fault: Fault) {
+        let leader = self.leader().await;
+        let any = *PLACES.choose(&mut self.random).unwrap();
+        let follower = if any == leader { any % 3 + 1 } else { any };
+        let victim = if matches!(fault, Fault::RunningLeader) { leader } else { any };
+        match fault {
+            Fault::RunningLeader => {
+                self.stop(follower).await;
+                self.write(12).await;
+                self.flip(&self.path(victim));
+                // Fails if it meets the damage.
+                let _ = self.stores[&victim].snapshot_now().await;
+                self.start_or_rebuild(follower).await;
+                self.write(3).await;
+                self.check(follower).await;
+            }
+            Fault::RunningMember => {
+                self.flip(&self.path(victim));
+                self.write(3).await;
+            }
+            Fault::StoppedMember => {
+                self.stop(victim).await;
+                self.flip(&self.path(victim));
+                self.write(3).await;
+                return self.start_or_rebuild(victim).await;
+            }
+            Fault::SnapshotFile => {
+                self.stop(follower).await;
+                self.stores[&leader].snapshot_now().await.unwrap();
+                for (_, file) in Copies::beside(&self.path(leader)).list().unwrap() {
+                    // An older one may be on its way out.
+                    if let Ok(file) = File::options().write(true).open(file) {
+                        file.write_all_at(b"x", self.random.random_range(0..50_000)).unwrap();
+                    }
+                }
+                return self.rebuild(follower).await;
+            }
+        }
+        self.check(victim).await;
+        // The restart finds what no read has found, so that the next fault meets an intact majority.
+        let (was_corrupt, findings) = (self.stores[&victim].corruption(), self.findings);
+        self.stop(victim).await;
+        self.start_or_rebuild(victim).await;
+        if let Some(found) = was_corrupt {
+            assert!(self.findings > findings, "a restart forgot {found:?}");
+            assert!(found.remedy.contains("muster raft rebuild"), "{found:?}");
+        }
+    }
+}
+
+async fn backup(store: &Store) -> Option<Vec<u8>> {
+    let (moment, mut bytes) = (store.hold(0).await.ok()?, Vec::new());
+    let mut writer = Writer::new(&mut bytes, moment.head()).unwrap();
+    moment.write(&mut writer).ok()?;
+    writer.finish().unwrap();
+    Some(bytes)
+}
+
+/// Injects each fault once, in the order of `seed`. Returns how often a damaged file was refused.
+async fn run(seed: u64) -> u32 {
+    let mut cluster = Cluster::found(seed).await;
+    cluster.write(25).await;
+    let mut faults = [Fault::RunningLeader, Fault::RunningMember, Fault::StoppedMember, Fault::SnapshotFile];
+    faults.shuffle(&mut cluster.random);
+    for fault in faults {
+        println!("seed {seed}: {fault:?}");
+        cluster.inject(fault).await;
+        for place in PLACES {
+            cluster.check(place).await;
+            assert_eq!(cluster.stores[&place].corruption(), None, "corruption has spread");
+        }
+    }
+    for place in PLACES {
+        cluster.stop(place).await;
+    }
+    cluster.findings
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[allow(clippy::disallowed_methods, reason = "the environment selects the seeds")]
+async fn no_wrong_value_is_served_and_no_acknowledged_write_is_lost() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let seeds = number("SEED").map_or(0..number("SEEDS").unwrap_or(2), |seed| seed..seed + 1);
+    let mut findings = 0;
+    for seed in seeds {
+        findings += run(seed).await;
+    }
+    assert!(findings > 0, "no flip hit a page that is in use");
+}

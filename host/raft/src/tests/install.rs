@@ -1,0 +1,153 @@
+//! Installing a snapshot: the log and the rows never have a gap between them.
+
+use super::damage::{content, content_key, open, publish};
+use super::nobody;
+use crate::conduct::Conduct;
+use crate::db::{Db, DbError, put_meta};
+use crate::feed::Publisher;
+use crate::log_store::{LogStore, log_state};
+use crate::offline::examine;
+use crate::records::{LogIdRecord, VoteRecord};
+use crate::recover::{applied_index, close_gap};
+use crate::snapshot;
+use crate::state_machine::StateMachine;
+use crate::tables::{LOG, meta, row_key};
+use crate::types::{SnapshotMeta, Vote};
+use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use redb::Durability;
+use std::io::Read;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tempfile::TempDir;
+use tokio::io::AsyncWriteExt;
+
+/// A new member, and a leader's snapshot with three configurations.
+struct Receiver {
+    folder: TempDir,
+    path: PathBuf,
+    db: Arc<Db>,
+    meta: SnapshotMeta,
+    snapshot: Vec<u8>,
+}
+
+impl Receiver {
+    async fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let leader = open(&folder.path().join("leader.redb")).await.unwrap();
+        for number in 0..3 {
+            leader.propose(publish(number)).await.unwrap();
+        }
+        leader.snapshot_now().await.unwrap();
+        let (record, mut file) = snapshot::current(leader.db_for_tests()).unwrap().unwrap();
+        let mut snapshot = Vec::new();
+        file.read_to_end(&mut snapshot).unwrap();
+        let vote = VoteRecord::from(&Vote::new_committed(leader.status().term, leader.node_id()));
+        leader.shutdown().await.unwrap();
+        let path = folder.path().join("muster.redb");
+        let db = Arc::new(Db::open(&path, None).unwrap().0);
+        db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote)).unwrap();
+        Self { folder, path, db, meta: (&record).into(), snapshot }
+    }
+
+    async fn install(&self) -> bool {
+        let conduct = Arc::new(Conduct::new(&self.path, true));
+        let (mut rows, _) = StateMachine::new(self.db.clone(), Publisher::new(nobody(), None), conduct);
+        let mut file = rows.begin_receiving_snapshot().await.unwrap();
+        file.write_all(&self.snapshot).await.unwrap();
+        file.flush().await.unwrap();
+        rows.install_snapshot(&self.meta, file).await.is_ok()
+    }
+
+    /// Returns the last purged and the last applied index that a start would find.
+    fn ends(&self) -> (Option<u64>, Option<u64>) {
+        let purged = self.db.read(log_state).unwrap().last_purged_log_id;
+        (purged.map(|id| id.index), applied_index(&self.db).unwrap())
+    }
+
+    fn last(&self) -> Option<u64> {
+        self.meta.last_log_id.map(|id| id.index)
+    }
+
+    /// Leaves the file as older releases did after a failed installation.
+    fn purge_beyond_the_rows(&self) {
+        let purged = LogIdRecord::from(self.meta.last_log_id.unwrap());
+        self.db.write(Durability::Immediate, |txn| put_meta(txn, meta::PURGED, &purged)).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_failed_installation_leaves_the_log_as_it_was() {
+    let mut receiver = Receiver::new().await;
+    // openraft purges at once, beside the installation.
+    LogStore::new(receiver.db.clone()).purge(receiver.meta.last_log_id.unwrap()).await.unwrap();
+    receiver.snapshot.pop();
+    assert!(!receiver.install().await);
+    assert_eq!(receiver.ends(), (None, None));
+}
+
+#[tokio::test]
+async fn an_installation_purges_the_log_and_keeps_the_received_file() {
+    let receiver = Receiver::new().await;
+    assert!(receiver.install().await);
+    assert_eq!(receiver.ends(), (receiver.last(), receiver.last()));
+    assert!(snapshot::current(&receiver.db).unwrap().is_some());
+    assert!(!receiver.folder.path().join("muster.snapshot-incoming").exists());
+    receiver.db.close().unwrap();
+    // It is not in the snapshot's membership yet, which is no reason to start it empty.
+    assert_eq!(examine(&receiver.path).unwrap().findings, []);
+}
+
+#[tokio::test]
+async fn a_snapshot_that_changed_on_its_way_is_refused() {
+    let mut receiver = Receiver::new().await;
+    let at = receiver.snapshot.windows(8).position(|bytes| bytes == b"content-").unwrap();
+    receiver.snapshot[at] ^= 1;
+    assert!(!receiver.install().await);
+    assert_eq!((receiver.ends(), receiver.db.corruption().get()), ((None, None), None));
+}
+
+#[tokio::test]
+async fn snapshots_keep_the_layout_of_older_releases_whose_ids_have_no_checksum() {
+    let mut receiver = Receiver::new().await;
+    let (key, value) = (row_key(&content_key(0)), format!(r#"{{"Text":"{}"}}"#, content(0)).into_bytes());
+    let framed = |part: &[u8]| [&u32::try_from(part.len()).unwrap().to_le_bytes()[..], part].concat();
+    let row = [framed(&key), framed(&value)].concat();
+    assert!(receiver.snapshot.starts_with(b"MUSTROW1"));
+    assert!(receiver.snapshot.windows(row.len()).any(|bytes| bytes == row));
+    receiver.meta.snapshot_id = "1-4-1".into();
+    assert!(receiver.install().await);
+    assert_eq!(receiver.db.row(&key).unwrap(), Some(value));
+}
+
+#[tokio::test]
+async fn a_start_does_not_claim_entries_that_were_purged_beyond_the_rows() {
+    let receiver = Receiver::new().await;
+    receiver.purge_beyond_the_rows();
+    receiver.db.close().unwrap();
+    let findings = examine(&receiver.path).unwrap().findings;
+    assert!(findings.len() == 1 && findings[0].remedy.contains("Start the node"), "{findings:?}");
+    let options = crate::RaftOptions {
+        path: receiver.path.clone(),
+        node_id: None,
+        bootstrap: false,
+        ..crate::RaftOptions::default()
+    };
+    let (store, _) = crate::Store::open(options, nobody()).await.unwrap();
+    store.shutdown().await.unwrap();
+    let seen = examine(&receiver.path).unwrap();
+    assert_eq!((seen.facts.purged, seen.facts.last_log, seen.findings), (None, None, Vec::new()));
+}
+
+#[tokio::test]
+async fn entries_after_a_gap_may_have_been_acknowledged_and_are_not_dropped() {
+    let receiver = Receiver::new().await;
+    receiver.purge_beyond_the_rows();
+    let next = receiver.last().unwrap() + 1;
+    let entry = format!(r#"{{"id":{{"term":1,"node":1,"index":{next}}},"payload":{{"blank":{{}}}}}}"#);
+    let written = receiver.db.write(Durability::Immediate, |txn| {
+        txn.open_table(LOG)?.insert(next, entry.as_bytes())?;
+        Ok(())
+    });
+    written.unwrap();
+    assert!(matches!(close_gap(&receiver.db, 2), Err(DbError::Corrupt { .. })));
+}
