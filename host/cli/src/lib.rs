@@ -132,21 +132,26 @@ enum Command {
     },
     /// Write everything durable of a running node or cluster into a file
     ///
-    /// Persistent instances, service metadata, overlays, switches, and the plugins that were installed, as they are at one
-    /// moment, with every write that was acknowledged before the command began. Any member may be asked; it goes on
-    /// taking writes meanwhile. The file appears when it is complete and on the disk; it can be read by its owner only.
-    /// It is JSON, one object a line, and ends with a digest of everything before, so that `muster restore` notices
-    /// whatever is missing or changed.
+    /// Configurations with their history and beta releases, namespaces, users, roles, keys, the audit log, quotas, persistent
+    /// instances, service metadata, overlays, switches and installed plugins, as they are at one moment, with every write that
+    /// was acknowledged before the command began. Any member may be asked; it goes on taking writes meanwhile. Every row is
+    /// verified as it is read. The file appears when it is complete and on the disk; only its owner can read it. It is JSON,
+    /// one object a line, and ends with a digest, so that `muster restore` notices whatever is missing or changed.
     ///
-    /// In it are names of secrets, and no secrets, unless somebody wrote a password into the settings of a health check
-    /// instead of secret:NAME. Not in it are ephemeral instances, which their clients register again, and the settings of
-    /// the nodes.
+    /// Treat a backup as a secret: it holds the content of every configuration, also of deleted ones in the history, the hashes
+    /// of all passwords and keys, and passwords written into the settings of a health check instead of secret:NAME. It does not
+    /// hold ephemeral instances, the settings of the nodes, or what [secrets] names.
+    ///
+    /// Once there is an administrator, the command needs a login or a key in MUSTER_TOKEN with the permission backups/*=r,
+    /// unless the node's own user runs it on the node's machine.
     Backup(backup::Backup),
     /// Make the data directory of a new node or cluster of a backup
     ///
     /// Reads what `muster backup` or `muster raft export` wrote. The directory must be empty or missing. The new node is the
     /// only member of a new Raft group: to nodes of the old cluster it is a stranger, and both may run at the same time.
     /// Start it; the other members of the new cluster start with empty data directories, and get everything from it.
+    ///
+    /// Users, passwords and keys are restored; logins are not, so everybody logs in again.
     ///
     /// A backup that is damaged or not complete is refused, and nothing is left in the directory. Run it as the user that
     /// the node runs as.
