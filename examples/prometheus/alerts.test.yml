@@ -16,6 +16,8 @@ tests:
         values: 1x24
       - series: muster_up{job="muster", instance="b"}
         values: 1x24
+      - series: muster_raft_corrupt{job="muster", instance="b"}
+        values: 0x8 1x16
       - series: muster_data_file_bytes{job="muster", instance="a"}
         values: 4096x24
       - series: muster_plugin_calls_total{instance="a", plugin="HTTP", role="active"}
@@ -33,6 +35,14 @@ tests:
             exp_annotations:
               summary: Persistent instances cannot be registered through a
               description: Its group has no leader that a majority answers. Start the members that are away.
+      - {eval_time: 1m, alertname: MusterDataCorrupt, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MusterDataCorrupt
+        exp_alerts:
+          - exp_labels: {severity: critical, job: muster, instance: b}
+            exp_annotations:
+              summary: b found corruption in its data file and serves no durable data
+              description: Run `muster status` for the command that repairs it.
       - {eval_time: 5m, alertname: MusterMemberAway, exp_alerts: []}
       - eval_time: 5m
         alertname: MusterDataFileGone

@@ -72,6 +72,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs without its data file, and loses it when it ends"
 
+      - alert: MusterDataCorrupt
+        expr: muster_raft_corrupt == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} found corruption in its data file and serves no durable data"
+          description: Run `muster status` for the command that repairs it.
+
       - alert: MusterCommandQuarantined
         expr: muster_raft_quarantined > 0
         labels: {severity: critical}

@@ -76,6 +76,13 @@ struct Raft {
     members: Vec<Voter>,
     lag: BTreeMap<u64, u64>,
     quarantined: u64,
+    corruption: Option<Corruption>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Corruption {
+    what: String,
+    remedy: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -164,7 +171,7 @@ fn of_group(members: &[Member]) -> Vec<Finding> {
         ));
     }
     let mut unwritable: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (member, look) in looks() {
+    for (member, look) in looks().filter(|(_, look)| look.raft.corruption.is_none()) {
         if let Some(why) = look.writes_possible.failure() {
             unwritable.entry(why).or_default().push(&member.member);
         }
@@ -216,6 +223,10 @@ fn advice_for_writes(reason: &str) -> &'static str {
 }
 
 fn of_member(name: &str, look: &Look) -> Vec<Finding> {
+    if let Some(Corruption { what, remedy }) = &look.raft.corruption {
+        // Everything else that is wrong with it follows from this.
+        return vec![Finding::new(format!("{name} serves no durable data: {what}"), remedy)];
+    }
     let mut all = Vec::new();
     if let Some(why) = look.ready.failure() {
         all.push(Finding::new(format!("{name} is not ready: {why}"), "wait for it, or look at its log"));
@@ -466,6 +477,11 @@ mod tests {
         finds(&of(|status, no| status["dataCurrent"] = no), &["before it started: because"]);
         finds(&of(|status, no| status["writesPossible"] = no), &["through 127.0.0.3:8848: because"]);
         finds(&of(|status, _| status["raft"]["quarantined"] = 2.into()), &["could not apply 2"]);
+        let corrupt = of(|status, no| {
+            status["raft"]["corruption"] = json!({"what": "muster.redb is damaged", "remedy": "rebuild it"});
+            (status["ready"], status["writesPossible"]) = (no.clone(), no);
+        });
+        finds(&corrupt, &["127.0.0.3:8848 serves no durable data: muster.redb is damaged"]);
         finds(&of(|status, _| status["disk"]["fileBytes"] = Value::Null), &["data file"]);
         finds(&of(|status, _| status["disk"]["freeBytes"] = 1024.into()), &["1.0 KB left"]);
         finds(&of(|status, _| status["quarantinedPlugins"] = json!(["HTTP"])), &["the plugin HTTP"]);

@@ -11,6 +11,7 @@ pub mod grpc;
 mod guards;
 pub mod http;
 mod index;
+mod integrity;
 pub mod listening;
 mod poll;
 pub mod syntax;
@@ -334,6 +335,9 @@ impl Configs {
         let Some(Row::Text(text)) = row else { return Ok(None) };
         let check = move || Text::checked(text, md5, modified);
         let text = if is_long { tokio::task::spawn_blocking(check).await.ok().flatten() } else { check() };
+        if text.is_none() {
+            integrity::verify_content(&self.store, key, gray).await?;
+        }
         Ok(text.inspect(|text| self.texts.put(key, md5, text)))
     }
 
@@ -480,6 +484,7 @@ impl Configs {
                 _ => return Ok(None),
             },
         };
+        integrity::verify_history(&self.store, number, &past).await?;
         let text = self.store.get(&RowKey::PastText(number)).await?;
         Ok(match text {
             Some(Row::Text(text)) => Some((past, text)),

@@ -123,6 +123,7 @@ impl Overview {
         shown["address"] = members.first().map(|member| member.address.as_str()).into();
         shown["version"] = concat!("muster-", env!("CARGO_PKG_VERSION")).into();
         shown["raft"] = of_raft(&durable, store.group().map(|group| group.to_string()), store.quarantined());
+        shown["raft"]["corruption"] = json!(store.corruption());
         shown["disk"] = json!({
             "fileBytes": durable.disk.file, "logBytes": durable.disk.log,
             "freeBytes": durable.disk.free, "totalBytes": durable.disk.total,

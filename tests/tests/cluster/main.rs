@@ -5,6 +5,7 @@ mod aggregation;
 mod backup;
 mod checks;
 mod configs;
+mod corruption;
 mod durable;
 mod ephemeral;
 mod identity;

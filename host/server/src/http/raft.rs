@@ -26,13 +26,17 @@ pub(super) fn routes(table: &mut Routes<'_, Store>) {
 /// What Raft is doing on this node.
 async fn status(call: &Call<'_, Store>) -> Outcome {
     let store = call.app;
-    let kept = store.quarantine().await.map_err(|error| ApiError::internal(&error))?;
-    reply::data(&shown(
-        &store.status(),
-        store.group().map(|group| group.to_string()),
-        store.quarantined(),
-        &kept,
-    ))
+    let corruption = store.corruption();
+    let kept = match corruption {
+        Some(_) => Vec::new(),
+        None => store.quarantine().await.map_err(|error| ApiError::internal(&error))?,
+    };
+    let mut shown =
+        shown(&store.status(), store.group().map(|group| group.to_string()), store.quarantined(), &kept);
+    if let Some(corruption) = corruption {
+        shown["corruption"] = json!(corruption);
+    }
+    reply::data(&shown)
 }
 
 fn shown(status: &RaftStatus, group: Option<String>, quarantined: u64, kept: &[Quarantined]) -> Value {

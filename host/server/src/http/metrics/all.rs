@@ -61,6 +61,7 @@ metrics! { CURRENT:
     RAFT_LOG = Gauge "muster_raft_log_bytes" [] "Size of the entries in the log, at most a minute old";
     RAFT_FSYNCS = Counter "muster_raft_fsyncs_total" [] "Times that muster.redb was synced to its disk; writes that wait together share one";
     RAFT_QUARANTINED = Gauge "muster_raft_quarantined" [] "Committed commands that this node could not apply; muster raft doctor says what to do";
+    RAFT_CORRUPT = Gauge "muster_raft_corrupt" [] "1 once this node has found corruption in its data file; muster status says what to do";
     DATA_FILE = Gauge "muster_data_file_bytes" [] "Size of muster.redb: log and rows. Missing when the file is";
     DISK_FREE = Gauge "muster_disk_free_bytes" [] "What this node may still write where its data are";
     DISK_SIZE = Gauge "muster_disk_size_bytes" [] "Size of the file system that its data are on";

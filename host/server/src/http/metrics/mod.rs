@@ -103,6 +103,7 @@ async fn metrics(call: &Call<'_, Numbers>) -> Outcome {
     of_raft(&mut text, &durable);
     text.one(&all::RAFT_FSYNCS, muster_raft::fsyncs());
     text.one(&all::RAFT_QUARANTINED, app.store.quarantined());
+    text.one(&all::RAFT_CORRUPT, u8::from(app.store.corruption().is_some()));
     text.one(&all::MEMBERS, app.members.len());
     of_lookup(&mut text, app.lookup.progress());
     if let Some(links) = &app.links {

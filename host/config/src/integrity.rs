@@ -1,0 +1,68 @@
+//! Reports a stored content that does not have its MD5 as corruption.
+
+use crate::{md5_of, version_of};
+use muster_core::config::{ConfigKey, Past};
+use muster_core::persist::{Row, RowKey};
+use muster_raft::{GetError, Store};
+
+/// Checks the content of the formal version of `key`, or of the gray one of this name, against its MD5.
+///
+/// A reader that compares the index with the store also sees a mismatch while a publication is being applied. This reads both rows
+/// at one moment, so a mismatch here is corruption.
+pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -> Result<(), GetError> {
+    let keys = vec![RowKey::Config(key.clone()), RowKey::ConfigText(key.clone(), gray.to_owned())];
+    let (key, gray) = (key.to_string(), gray.to_owned());
+    let check = move |rows: Vec<Option<Row>>| match &rows[..] {
+        [Some(Row::Config(config)), Some(Row::Text(content))]
+            if version_of(config, &gray).is_some_and(|version| version.md5 != md5_of(content)) =>
+        {
+            Err(format!("the content of configuration {key:?} does not match its MD5"))
+        }
+        _ => Ok(()),
+    };
+    store.verify(keys, Box::new(check)).await
+}
+
+/// Checks the content of history record `number` against its MD5. A record may have been stored without its content.
+pub(crate) async fn verify_history(store: &Store, number: u64, past: &Past) -> Result<(), GetError> {
+    let md5 = past.version.md5;
+    let check = move |rows: Vec<Option<Row>>| match &rows[..] {
+        [Some(Row::Text(content))] if !content.is_empty() && md5_of(content) != md5 => {
+            Err(format!("the content of history record {number} does not match its MD5"))
+        }
+        _ => Ok(()),
+    };
+    store.verify(vec![RowKey::PastText(number)], Box::new(check)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::centre;
+    use crate::{Author, Configs, ReadError, md5_of};
+    use muster_core::config::{Act, ConfigKey, Reader};
+
+    /// Stores a content under the MD5 of another, as a release that copied damage did.
+    async fn publish_with_wrong_md5(configs: &Configs) -> ConfigKey {
+        let (key, md5) = (ConfigKey::new("", "G", "app"), md5_of("a: 1"));
+        let act = Act::Publish { text: "a: 3".into(), md5, given: Box::default(), gray: None, only_if: None };
+        configs.store.propose(configs.edit(key.clone(), act, Author::default())).await.unwrap();
+        key
+    }
+
+    #[tokio::test]
+    async fn a_content_with_a_wrong_md5_is_corruption() {
+        let (_folder, configs) = centre().await;
+        let key = publish_with_wrong_md5(&configs).await;
+        assert!(matches!(configs.read(&key, Reader::default()).await, Err(ReadError::Get(_))));
+        assert!(configs.store.corruption().unwrap().what.contains("does not match its MD5"));
+    }
+
+    #[tokio::test]
+    async fn a_history_record_with_a_wrong_md5_is_corruption() {
+        let (_folder, configs) = centre().await;
+        let key = publish_with_wrong_md5(&configs).await;
+        let (number, _) = configs.past(&key, 0, 1).await.unwrap().records[0];
+        assert!(matches!(configs.past_text(&key, number).await, Err(ReadError::Get(_))));
+        assert!(configs.store.corruption().unwrap().what.contains("history record"));
+    }
+}

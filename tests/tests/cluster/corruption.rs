@@ -1,0 +1,123 @@
+//! A damaged data file: it is never served or copied, the finding is reported and remembered, and the member can be rebuilt.
+
+use muster_tests::node::{binary, command};
+use muster_tests::process::Process;
+use muster_tests::seen::leader;
+use muster_tests::wait::hold;
+use muster_tests::{Cluster, Config, Node, eventually};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::process::Command;
+use std::time::Duration;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+const CONFIGS: &str = "/nacos/v1/cs/configs";
+
+/// Returns the exit code and both outputs.
+fn muster(arguments: &[&str]) -> (Option<i32>, String) {
+    let output = Command::new(binary()).args(arguments).output().expect("muster starts");
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).expect("text"))
+}
+
+fn url(node: &Node) -> String {
+    format!("http://127.0.0.1:{}/nacos", node.port())
+}
+
+/// Large enough for a page of its own, which a start does not read into the cache.
+fn content(id: &str) -> String {
+    format!("content-of-{id}-{}", "x".repeat(9_000))
+}
+
+fn publish_some(node: &Node) {
+    for id in ["a", "b", "c"] {
+        eventually(DEADLINE, || {
+            let reply = node.post(format!("{CONFIGS}?dataId={id}&group=G&content={}", content(id)));
+            hold(reply.status == 200, || reply.body.clone())
+        });
+    }
+}
+
+fn serves(node: &Node, id: &str) {
+    eventually(DEADLINE, || {
+        let reply = node.get(format!("{CONFIGS}?dataId={id}&group=G"));
+        hold(reply.status == 200 && reply.body == content(id), || reply.status.to_string())
+    });
+}
+
+/// Changes the content of `b` wherever it is in the data file, and has the node find that.
+fn damage(node: &Node) {
+    let path = node.data().join("muster.redb");
+    let bytes = fs::read(&path).expect("the data file");
+    let file = File::options().write(true).open(&path).expect("the data file");
+    for at in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(b"content-of-b")) {
+        file.write_all_at(b"C", at as u64).expect("written");
+    }
+    let reply = node.get(format!("{CONFIGS}?dataId=b&group=G"));
+    assert!(reply.status >= 500, "status {}", reply.status);
+}
+
+#[test]
+fn a_damaged_leader_steps_down_reports_it_and_is_rebuilt() {
+    let mut cluster = Cluster::start(3);
+    publish_some(cluster.node(0));
+    cluster.all().for_each(|node| serves(node, "c"));
+    // A restart empties the caches.
+    for index in 0..3 {
+        cluster.stop(index);
+        cluster.revive(index);
+        cluster.all_ready();
+    }
+    let damaged = leader(&cluster, 3);
+    let (node, other) = (cluster.node(damaged), cluster.node((damaged + 1) % 3));
+    serves(node, "a");
+    damage(node);
+
+    eventually(DEADLINE, || {
+        let statuses = ["a", "missing"].map(|id| node.get(format!("{CONFIGS}?dataId={id}&group=G")).status);
+        hold(statuses == [503; 2], || format!("{statuses:?}"))
+    });
+    assert!((node.metric("muster_raft_corrupt") - 1.0).abs() < f64::EPSILON);
+    assert!(other.metric("muster_raft_corrupt").abs() < f64::EPSILON);
+    eventually(DEADLINE, || hold(node.log().contains("muster raft rebuild --data-dir"), || node.log()));
+    eventually(DEADLINE, || {
+        let (code, said) = muster(&["status", "--server", &url(other)]);
+        hold(code == Some(1) && said.contains("is damaged") && said.contains("muster raft rebuild"), || said)
+    });
+    assert_eq!(muster(&["raft", "status", "--server", &url(node)]).0, Some(0));
+    assert_eq!(muster(&["backup", "--server", &url(node), "--out", "-"]).0, Some(1));
+    publish_some(other);
+
+    let (data, own, other) = (node.data().display().to_string(), url(node), url(other));
+    cluster.stop(damaged);
+    let (code, said) = muster(&["raft", "doctor", "--data-dir", &data]);
+    assert!(code == Some(1) && said.contains("damaged") && said.contains("muster raft rebuild"), "{said}");
+    let (code, said) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &own]);
+    assert!(code == Some(1) && said.contains("nothing was changed"), "{said}");
+    eventually(DEADLINE, || {
+        let (code, said) = muster(&["raft", "rebuild", "--data-dir", &data, "--server", &other]);
+        hold(code == Some(0), || said)
+    });
+    assert!(cluster.node(damaged).data().join("before-rebuild-1/muster.redb").is_file());
+    cluster.revive(damaged);
+    cluster.all().for_each(|node| serves(node, "b"));
+    eventually(DEADLINE, || {
+        let (_, said) = muster(&["status", "--server", &other]);
+        hold(!said.contains("damaged") && !said.contains("no vote") && !said.contains("not ready"), || said)
+    });
+}
+
+#[test]
+fn a_damaged_single_node_names_the_restore_and_does_not_start_again() {
+    let mut node = Node::start();
+    publish_some(&node);
+    node.stop();
+    node.start_again();
+    damage(&node);
+    let (code, said) = muster(&["status", "--server", &url(&node)]);
+    assert!(code == Some(1) && said.contains("muster restore") && !said.contains("raft re"), "{said}");
+    node.kill();
+    let config = Config::new().with_port(|| node.port());
+    let mut again = Process::start(&mut command(&config, node.folder()), None);
+    assert!(!again.wait(DEADLINE).success());
+    eventually(DEADLINE, || hold(again.log.text().contains("muster.redb.corrupt"), || again.log.text()));
+}
