@@ -16,5 +16,6 @@ pub mod probe;
 pub mod remembered;
 pub mod rollout;
 pub mod secrets;
+pub mod shutdown;
 pub mod udp;
 pub mod wire;

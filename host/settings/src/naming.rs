@@ -3,7 +3,7 @@
 use super::health::millis;
 use super::reader::Section;
 use super::values::words;
-use muster_core::naming::{Options, PUSH_DELAY, Protection, RESTART_HOLD};
+use muster_core::naming::{CLIENT_EXPIRY, Options, PUSH_DELAY, Protection, RECONNECT_GRACE, RESTART_HOLD};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -16,6 +16,8 @@ pub struct Naming {
     /// How long after a start instances of before are shown, and lists are not pushed that are empty only because
     /// nobody has registered yet.
     pub restart_hold: Duration,
+    /// How long the instances of a member's gRPC connections stay listed after it shut down or restarted.
+    pub reconnect_grace: Duration,
     /// How often empty services are looked for. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Duration,
     /// How long a service stays without publishers. Source: `nacos.naming.clean.empty-service.expired-time`.
@@ -42,6 +44,7 @@ impl Default for Naming {
         Self {
             push_delay: Duration::from_millis(PUSH_DELAY.0),
             restart_hold: Duration::from_millis(RESTART_HOLD.0),
+            reconnect_grace: Duration::from_millis(RECONNECT_GRACE.0),
             empty_service_interval: minute,
             empty_service_expiry: minute,
             metadata_expiry: minute,
@@ -57,6 +60,8 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const PUSH: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(60);
 const CLEAN: RangeInclusive<Duration> = Duration::from_millis(100)..=DAY;
 const KEEP: RangeInclusive<Duration> = Duration::ZERO..=DAY;
+/// The connections of a member that stays down expire after [`CLIENT_EXPIRY`] in any case.
+const RECONNECT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_millis(CLIENT_EXPIRY.0);
 
 impl Naming {
     pub(super) fn read(section: &mut Section<'_>) -> Self {
@@ -64,6 +69,7 @@ impl Naming {
         Self {
             push_delay: section.within("push-delay", default.push_delay, &PUSH),
             restart_hold: section.within("restart-hold", default.restart_hold, &KEEP),
+            reconnect_grace: section.within("reconnect-grace", default.reconnect_grace, &RECONNECT),
             empty_service_interval: section.within(
                 "empty-service-interval",
                 default.empty_service_interval,
@@ -83,6 +89,7 @@ impl Naming {
         Options {
             push_delay: millis(self.push_delay),
             restart_hold: millis(self.restart_hold),
+            reconnect_grace: millis(self.reconnect_grace),
             empty_service_interval: millis(self.empty_service_interval),
             empty_service_expiry: millis(self.empty_service_expiry),
             metadata_expiry: millis(self.metadata_expiry),

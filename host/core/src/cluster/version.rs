@@ -4,8 +4,11 @@ use super::owner::NodeId;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// Bits of a stamp below its milliseconds: 65,536 writes a millisecond before stamps run ahead of the time.
+/// Bits of a stamp below its milliseconds: 1,024 writes a millisecond before stamps run ahead of the time.
 const COUNTER_BITS: u32 = 16;
+/// Minimum distance between the stamps of two client writes. A timeout or an objection adds 1 to a publication's stamp, which
+/// must not lift it above a later registration of the same instance.
+const STAMP_STEP: u64 = 64;
 /// A stamp this far ahead of our own time is not believed, in milliseconds: a node whose clock is a day off
 /// would otherwise win against every write of that day.
 pub const AHEAD_MOST: Millis = Millis::from_secs(24 * 3600);
@@ -41,7 +44,7 @@ impl Stamps {
 
     /// A version above all that were handed out or seen before.
     pub fn next(&mut self, now: Millis) -> Version {
-        self.last = (self.last + 1).max(now.0 << COUNTER_BITS);
+        self.last = (self.last + STAMP_STEP).max(now.0 << COUNTER_BITS);
         Version { stamp: self.last, node: self.node }
     }
 

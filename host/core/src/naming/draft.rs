@@ -20,19 +20,24 @@ pub(super) fn seen(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Arc
 pub(super) struct Draft {
     pub instances: Instances,
     /// Places where several clients have an instance, and only that of one is shown: a change of either may show the other one.
-    contested: Instances,
+    pub contested: Instances,
     /// overlays whose instance came (true) or went since the last snapshot
     pub moved: BTreeMap<String, bool>,
 }
 
 impl Draft {
-    /// Of all that is published.
+    /// Of all that is published, in order of precedence.
     pub(super) fn of<'a>(
         published: impl Iterator<Item = &'a Arc<Instance>>,
         overlays: Option<&Overlays>,
     ) -> Self {
         let (instances, contested) = Instances::of(published.map(|one| seen(overlays, one)).collect());
         Self { instances, contested, moved: BTreeMap::new() }
+    }
+
+    /// Whether another client publishes one of `instances`, too.
+    pub(super) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
+        instances.iter().any(|one| self.contested.get(one.place()).is_some())
     }
 
     /// A client has `new` in place of `gone`. False where others have to be looked at, too: the draft is of no use then.

@@ -3,6 +3,7 @@
 use super::distro::Word;
 use super::registry::{Alarm, Client, Pulse};
 use super::{Effect, Naming, Timer};
+use crate::cluster::Key;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::persist::{Command, RowKey};
@@ -20,6 +21,13 @@ const IDLE_PUBLISHER: Millis = Millis::from_secs(180);
 const SWEEP: Millis = Millis::from_secs(5);
 /// The first look for empty services comes this part of an interval after the first service (Nacos: 30 of 60 s).
 const FIRST_CLEAN_DIVISOR: u64 = 2;
+
+/// Returns the silences at which the other members are asked about a client that times out after `limit`. The first leaves
+/// time for a slow answer, the second catches a late heartbeat.
+fn inquiry_points(limit: Millis) -> [Millis; 2] {
+    let limit = limit.min(IDLE_PUBLISHER).0;
+    [Millis(limit - limit / 3), Millis(limit - limit / 10)]
+}
 
 impl Naming {
     /// Notes that an ip:port client spoke; the first word starts its idle timer.
@@ -68,12 +76,15 @@ impl Naming {
             return;
         }
         let Some(Pulse { instance, last, armed }) = pulse else { return };
-        let due = self.beat_deadline(now, last, service, &instance);
-        if armed.time().is_none_or(|armed| armed > due || armed < now)
-            && let Some(publication) = self.registry.publication(client, service)
+        let mut due = self.beat_deadline(now, last, service, &instance);
+        // A node that has just become the judge has asked nobody yet, however long the client seems to have been silent.
+        if self.has_peers()
+            && let Some(limit) = self.next_limit(&instance, self.silence_limits(service, &instance))
         {
-            publication.beat_due = Alarm::at(due);
-            self.wheel.insert(due, Timer::Beat(client.clone(), service.clone()));
+            due = due.min(last + inquiry_points(limit)[1]);
+        }
+        if armed.time().is_none_or(|armed| armed > due || armed < now) {
+            self.arm_beat(due, client, service);
         }
     }
 
@@ -89,29 +100,45 @@ impl Naming {
 
     /// When something next happens to an instance that stays silent.
     fn beat_deadline(&self, now: Millis, last: Millis, service: &ServiceKey, instance: &Instance) -> Millis {
-        let (unhealthy, removed) = self.silence_limits(service, instance);
-        let after = |limit: Millis| last + limit + Millis(1);
-        let next = [(instance.healthy, unhealthy), (self.options.expire_instance, removed)];
-        let next = next.into_iter().filter(|(applies, _)| *applies).map(|(_, limit)| after(limit)).min();
+        let limits = self.silence_limits(service, instance);
         // Nothing left to happen: look again later, the instance may become healthy meanwhile.
-        next.unwrap_or(now + unhealthy).max(last)
+        let Some(limit) = self.next_limit(instance, limits) else { return (now + limits.0).max(last) };
+        let mut inquiries = inquiry_points(limit).into_iter().map(|silence| last + silence);
+        inquiries.find(|at| *at > now && self.has_peers()).unwrap_or(last + limit + Millis(1))
+    }
+
+    /// Returns the silence after which `instance` next turns unhealthy or is removed.
+    fn next_limit(&self, instance: &Instance, (unhealthy, removed): (Millis, Millis)) -> Option<Millis> {
+        let limits = [(instance.healthy, unhealthy), (self.options.expire_instance, removed)];
+        limits.into_iter().filter(|(applies, _)| *applies).map(|(_, limit)| limit).min()
     }
 
     /// A publication's beat timer fired: it may have beaten meanwhile, be late, or be lost. A timer that was replaced by an earlier
     /// one finds that it is not due.
     pub(super) fn beat_due(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let Some(publication) = self.registry.publication(client, service) else { return };
-        if publication.beat_due.time().is_none_or(|due| due > now) {
-            return;
-        }
+        let Some(due) = publication.beat_due.time().filter(|due| *due <= now) else { return };
         publication.beat_due = Alarm::default();
         if !self.judges(client) {
             return; // it is armed again when this node becomes its judge
         }
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(instance) = publication.instances.first().cloned() else { return };
-        let silent = now.since(publication.beat.at());
+        let last = publication.beat.at();
+        let silent = now.since(last);
         let (unhealthy, removed) = self.silence_limits(service, &instance);
+        if self.has_peers()
+            && let Some(limit) = self.next_limit(&instance, (unhealthy, removed))
+            && let [first, second] = inquiry_points(limit)
+            && silent >= first
+            && due <= last + limit
+        {
+            self.inquire(Key::new(client, service), silent);
+            // The members get their time to answer even if this timer fired late.
+            let answered = now + (limit.min(IDLE_PUBLISHER) - second).max(Millis(1));
+            let next = self.beat_deadline(now, last, service, &instance).max(answered);
+            return self.arm_beat(next, client, service);
+        }
         if self.switches.health_check_enabled {
             if silent > removed && self.options.expire_instance {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: no beat");
@@ -141,6 +168,10 @@ impl Naming {
         if due <= now {
             due = now + SWEEP; // checks are switched off: ask again when Nacos would
         }
+        self.arm_beat(due, client, service);
+    }
+
+    fn arm_beat(&mut self, due: Millis, client: &ClientId, service: &ServiceKey) {
         if let Some(publication) = self.registry.publication(client, service) {
             publication.beat_due = Alarm::at(due);
         }

@@ -73,6 +73,16 @@ impl Node {
         }
     }
 
+    /// Returns the first instance at or after `place`.
+    fn ceiling(&self, place: Place<'_>) -> Option<&Arc<Instance>> {
+        match self {
+            Self::Leaf(instances) => instances.get(among(instances, place).start),
+            Self::Branch(children) => {
+                children[below(children, place)..].iter().find_map(|child| child.ceiling(place))
+            }
+        }
+    }
+
     /// A copy with `new` at `place`, which may be empty or too wide; and what was there.
     fn with(&self, place: Place<'_>, new: Option<Arc<Instance>>) -> (Self, Option<Arc<Instance>>) {
         match self {
@@ -122,6 +132,11 @@ impl Instances {
 
     pub(super) fn get(&self, place: Place<'_>) -> Option<&Arc<Instance>> {
         self.root.get(place)
+    }
+
+    /// Whether there is an instance at `ip:port`, in any cluster.
+    pub(super) fn has_address(&self, ip: &str, port: u16) -> bool {
+        self.root.ceiling((ip, port, "")).is_some_and(|one| &*one.ip == ip && one.port == port)
     }
 
     /// Puts `new`, or nothing, at its `place`; answers what was there.
@@ -245,6 +260,7 @@ mod tests {
                 let (before, had) = (list.clone(), map.clone());
                 for one in (first..first + length).map(at) {
                     prop_assert_eq!(list.get(one.place()), map.get(&one.port));
+                    prop_assert_eq!(list.has_address(&one.ip, one.port), map.contains_key(&one.port));
                     let former = if come { map.insert(one.port, one.clone()) } else { map.remove(&one.port) };
                     prop_assert_eq!(list.put(one.place(), come.then(|| one.clone())), former);
                 }

@@ -26,7 +26,7 @@ mod tests;
 mod view;
 mod warnings;
 
-pub use distro::{CLIENT_EXPIRY, DistroCounters, FORMER_GRACE, LOAD_TIMEOUT, VERIFY_EVERY};
+pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_EVERY};
 pub use effect::{Effect, ProbeJob, Subscription, TargetId};
 pub use history::{HISTORY, History, Streak};
 pub use instances::{Instances, Iter};
@@ -49,7 +49,7 @@ use distro::{Distro, Word};
 use probe::Probes;
 use push::{Push, Pushes};
 use registry::{Alarm, Publication, Registry};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 /// Time after a start for providers to come back, in milliseconds: SDKs look for a server that went away after at
@@ -80,6 +80,8 @@ pub struct Options {
     /// how long after the start a list is not pushed that is empty only because nobody has registered yet, and
     /// instances are shown that were there before
     pub restart_hold: Millis,
+    /// how long the instances of a member's connections stay listed after it shut down or restarted
+    pub reconnect_grace: Millis,
     /// start of the random sequence (first delays, jitter)
     pub seed: u64,
 }
@@ -97,6 +99,7 @@ impl Default for Options {
             targets: Targets::default(),
             started: Millis(0),
             restart_hold: RESTART_HOLD,
+            reconnect_grace: RECONNECT_GRACE,
             seed: 1,
         }
     }
@@ -191,6 +194,8 @@ pub struct Naming {
     clean_at: Option<Millis>,
     sweep_at: Option<Millis>,
     revision: u64,
+    /// orders the registrations of a standalone node, which has no versions
+    client_writes: u64,
     random: u64,
     /// who was not told of an empty list, and will be when the hold is over and it is still empty
     held: BTreeMap<ServiceKey, BTreeSet<ClientId>>,
@@ -226,6 +231,7 @@ impl Naming {
             clean_at: None,
             sweep_at: None,
             revision: 0,
+            client_writes: 0,
             held: BTreeMap::new(),
             held_empty_pushes: 0,
             distro: None,
@@ -295,19 +301,36 @@ impl Naming {
 
     /// Takes what `client` has in `service` out; nothing happens when there is nothing.
     pub fn deregister(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
-        if let Some(former) = self.registry.unpublish(now, client, service) {
+        let (ip, port) = client.ip_and_port();
+        let port = port.parse().ok().filter(|_| matches!(client, ClientId::Address { ephemeral: true, .. }));
+        self.deregister_at(now, client, service, port.map(|port| (ip, port)));
+    }
+
+    /// Deregisters like [`Naming::deregister`], and removes what is left at `address` from before a restart or a failover: the
+    /// client may have registered it over a connection that no longer exists.
+    pub fn deregister_at(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        address: Option<(&str, u16)>,
+    ) {
+        let former = self.registry.unpublish(now, client, service);
+        if let Some(former) = &former {
             self.see(now, client);
-            self.forget_target(&former);
+            self.forget_target(former);
             self.changed(now, service);
         }
-        if let ClientId::Address { address, ephemeral: true } = client
-            && let Some((ip, port)) = address.rsplit_once(':')
-            && let Ok(port) = port.parse()
-        {
+        if let Some((ip, port)) = address {
             self.forget(now, service, ip, port);
         }
         // Also when there was nothing: a registration through another node may be on its way here.
         self.wrote(now, client, service, Word::Client);
+        if self.distro.is_some() && client.is_ephemeral() {
+            let published = former.iter().flat_map(|former| former.instances.iter());
+            let addresses: HashSet<_> = published.map(|one| (&*one.ip, one.port)).chain(address).collect();
+            self.remove_deregistered_copies(now, client, service, &addresses);
+        }
     }
 
     /// Renews an instance, turns it healthy again, or registers it from a full beat.
@@ -750,6 +773,7 @@ impl Naming {
         while let Some(service) = self.dirty.pop_first() {
             self.refresh(now, &service);
         }
+        self.suspect_replaced(now);
         if !self.flips.is_empty() {
             let (flips, turned) = std::mem::take(&mut self.flips).into_iter().unzip();
             self.out.push(Effect::Propose { command: Command::SetHealth { flips }, turned });

@@ -10,6 +10,7 @@ use crate::ids::{ByService, ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, Hash};
 use std::num::NonZeroU64;
@@ -74,6 +75,9 @@ pub(super) struct Publication {
     pub beat_due: Alarm,
     /// its active check
     pub target: Option<TargetId>,
+    /// Of several publications of one instance, the one with the highest is listed. In a cluster it is the stamp of the
+    /// publication's version, so all members agree.
+    pub precedence: u64,
 }
 
 /// See [`Publication::pulse`].
@@ -87,7 +91,7 @@ pub(super) struct Pulse {
 impl Publication {
     pub(super) fn new(now: Millis, instances: Vec<Arc<Instance>>) -> Self {
         let (instances, beat) = (instances.into(), Sign::new(now, Heard::Here));
-        Self { instances, beat, beat_due: Alarm::default(), target: None }
+        Self { instances, beat, beat_due: Alarm::default(), target: None, precedence: 0 }
     }
 
     /// What its beat timer goes by; none without an instance.
@@ -98,6 +102,11 @@ impl Publication {
     /// Its client spoke to this node.
     pub(super) fn hear(&mut self, now: Millis) {
         self.beat = Sign::new(now, Heard::Here);
+    }
+
+    /// Returns the key by which the publications of one instance are sorted; the first is listed.
+    pub(super) fn rank<'a>(&self, client: &'a ClientId) -> (Reverse<u64>, &'a ClientId) {
+        (Reverse(self.precedence), client)
     }
 
     /// Whether all its instances have this health.
@@ -125,6 +134,24 @@ impl Service {
         let mut all: Vec<_> = self.publications.iter().collect();
         all.sort_unstable_by_key(|(client, _)| *client);
         all.into_iter()
+    }
+
+    /// Returns the publications, newest registration first: in the same order on every member.
+    pub(super) fn newest_first(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
+        let mut all: Vec<_> = self.publications.iter().collect();
+        all.sort_unstable_by_key(|(client, publication)| publication.rank(client));
+        all.into_iter()
+    }
+
+    /// Returns the publications that share an instance with another one; none while the list is being rebuilt.
+    pub(super) fn contested_publications(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
+        let draft = self.draft.iter().filter(|draft| !draft.contested.is_empty());
+        draft.flat_map(|draft| self.publications.iter().filter(|(_, one)| draft.is_contested(&one.instances)))
+    }
+
+    /// Returns false if it is certain that no instance at `ip:port` is listed.
+    pub(super) fn may_list(&self, ip: &str, port: u16) -> bool {
+        self.draft.as_ref().is_none_or(|draft| draft.instances.has_address(ip, port))
     }
 
     /// A client has `new` in place of `gone`.
@@ -321,6 +348,15 @@ impl Registry {
         true
     }
 
+    /// Sets the precedence of a publication. Returns whether that may change the list, which is then rebuilt.
+    pub(super) fn set_precedence(&mut self, id: &ClientId, key: &ServiceKey, precedence: u64) -> bool {
+        let Some(service) = self.services.get_mut(key) else { return false };
+        let Some(publication) = service.publications.get_mut(id) else { return false };
+        publication.precedence = precedence;
+        service.draft.take_if(|draft| draft.is_contested(&publication.instances));
+        service.draft.is_none()
+    }
+
     pub(super) fn publication(&mut self, id: &ClientId, key: &ServiceKey) -> Option<&mut Publication> {
         self.services.get_mut(key)?.publications.get_mut(id)
     }
@@ -346,7 +382,7 @@ impl Registry {
             return self.remembered.has(key).then(|| of(&Draft::of(remembered, overlays), true));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
-            let published = service.sorted().flat_map(|(_, known)| known.instances.iter());
+            let published = service.newest_first().flat_map(|(_, known)| known.instances.iter());
             Draft::of(published.chain(remembered.filter(|_| service.ephemeral)), overlays)
         });
         service.snapshot = Some(of(&draft, service.ephemeral));

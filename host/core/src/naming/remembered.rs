@@ -128,7 +128,7 @@ impl Naming {
 
     /// Takes a remembered instance out because somebody deregistered it. Its list may become empty by that, which
     /// is news, and not held.
-    pub fn forget(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
+    pub(super) fn forget(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
         if !self.registry.remembered.take(service, ip, port) {
             return;
         }

@@ -12,6 +12,7 @@ use arcstr::ArcStr;
 mod ephemeral_checks;
 mod flapping;
 mod off_limits;
+mod precedence;
 mod remembered;
 mod resting;
 mod warnings;

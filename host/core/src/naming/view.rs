@@ -185,7 +185,7 @@ impl Naming {
         let publications = &self.registry.services.get(service)?.publications;
         let here = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
         let found = publications.iter().filter(|(_, p)| p.instances.iter().any(here));
-        let (client, publication) = found.min_by_key(|(client, _)| *client)?;
+        let (client, publication) = found.min_by_key(|(client, one)| one.rank(client))?;
         let instance = self.registry.seen(service, publication.instances.iter().find(|i| here(i))?);
         let (profile, origins) = self.explain_profile(service, &instance.cluster);
         let settings = self.cluster_settings(service, &instance.cluster);

@@ -1,11 +1,12 @@
-//! Several nodes under a virtual clock and network, from one seed: loss, delay, doubling, reordering, partition,
-//! crash, restart, clocks that differ, targets that go down. What must hold has a name ([`Promise`]) and is looked for
+//! Several nodes under a virtual clock and network, from one seed: loss, delay, doubling, reordering, partition, broken link,
+//! crash, shutdown, restart, clocks that differ, targets that go down. What must hold has a name ([`Promise`]) and is looked for
 //! all the time; a failing seed is printed, is the same run again, and is kept in [`KEPT`]. `pair` holds scenarios of
-//! two nodes, message by message.
+//! two nodes, message by message, and `trio` those of failovers and broken links.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
 mod pair;
+mod trio;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,7 +19,8 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 /// Seeds that failed once, by plan: they run always.
-const KEPT: [(&str, u64); 4] = [("skewed", 3), ("skewed", 1_026), ("blackouts", 63), ("crashing", 630)];
+const KEPT: [(&str, u64); 5] =
+    [("skewed", 3), ("skewed", 1_026), ("blackouts", 63), ("crashing", 630), ("broken_link", 23)];
 
 /// Runs every seed and says which one failed.
 fn all(name: &str, plan: impl Fn(u64) -> Plan) {
@@ -37,7 +39,9 @@ const CALM: Plan = Plan {
     nodes: 3,
     loss: 0,
     partitions: false,
+    broken_links: false,
     crashes: false,
+    failovers: false,
     blackouts: false,
     skew: 60,
     blind: false,
@@ -70,6 +74,14 @@ fn blackouts(seed: u64) -> Plan {
 
 fn skewed(seed: u64) -> Plan {
     Plan { skew: 20_000, ..crashing(seed) }
+}
+
+fn broken_link(seed: u64) -> Plan {
+    Plan { nodes: 3 + seed as usize % 3, broken_links: true, ..CALM }
+}
+
+fn failing_over(seed: u64) -> Plan {
+    Plan { nodes: 3 + seed as usize % 3, crashes: true, failovers: true, skew: 20_000 * (seed % 2), ..CALM }
 }
 
 fn blind(seed: u64) -> Plan {
@@ -116,6 +128,16 @@ fn a_node_that_reaches_no_target_calls_none_dead_that_others_reach() {
     all("blind", blind);
 }
 
+#[test]
+fn one_broken_link_makes_no_beating_instance_unhealthy() {
+    all("broken_link", broken_link);
+}
+
+#[test]
+fn registrations_and_deregistrations_after_a_failover_take_effect() {
+    all("failing_over", failing_over);
+}
+
 /// What looks for broken promises finds them: each is broken on purpose.
 #[test]
 fn every_promise_is_found_broken_when_it_is() {
@@ -125,12 +147,9 @@ fn every_promise_is_found_broken_when_it_is() {
             let panic = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run())).err()?;
             panic.downcast_ref::<String>().cloned()
         });
-        let texts: Vec<String> = texts.collect();
-        let wanted = format!("{promise:?} is broken");
-        assert!(
-            texts.iter().any(|text| text.starts_with(&wanted)),
-            "{sabotage:?} breaks not that: {texts:?}"
-        );
+        let (wanted, mut seen) = (format!("{promise:?} is broken"), Vec::new());
+        let is_found = texts.inspect(|text| seen.push(text.clone())).any(|text| text.starts_with(&wanted));
+        assert!(is_found, "{sabotage:?} does not break {promise:?}: {seen:?}");
     };
     use Promise as P;
     use Sabotage as S;
@@ -144,5 +163,8 @@ fn every_promise_is_found_broken_when_it_is() {
     broken(P::HealthIsThatOfTheTarget, S::DropsFlips, calm);
     broken(P::BrokenChecksTurnNobody, S::CountsBrokenChecks, calm);
     broken(P::OneBlindNodeTurnsNobody, S::HearsNoOpinions, blind);
+    broken(P::BeatingInstanceStaysHealthy, S::DropsInquiries, broken_link);
+    broken(P::NewestRegistrationIsListed, S::DropsAnUpdate, failing_over);
+    broken(P::DeregistrationTakesEffect, S::IgnoresTheDeregisteredAddress, failing_over);
     broken(P::WorkEnds, S::NeverDone, calm);
 }

@@ -1,7 +1,9 @@
 //! Two nodes and the messages between them, which a test delivers, holds back or loses.
 
 use muster_core::cluster::{Message, NodeId, View};
-use muster_core::naming::{Beat, CLIENT_EXPIRY, Effect, FORMER_GRACE, Naming, ServiceSnapshot, Subscription};
+use muster_core::naming::{
+    Beat, CLIENT_EXPIRY, Effect, Naming, RECONNECT_GRACE, ServiceSnapshot, Subscription,
+};
 use muster_core::persist::{Change, Row, RowKey};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::{BTreeMap, VecDeque};
@@ -357,7 +359,7 @@ fn connections_of_a_former_life_stay_until_their_clients_had_time_to_come_back()
     pair.step(0, |naming, now| naming.load(now));
     pair.settle();
     pair.both(&[(9_000, true)]);
-    pair.pass(FORMER_GRACE.0 / 1_000 + 6, |_, _| false);
+    pair.pass(RECONNECT_GRACE.0 / 1_000 + 6, |_, _| false);
     pair.both(&[]);
 }
 

@@ -135,8 +135,8 @@ async fn publish(
     }
 }
 
-/// Takes out what a connection has in a service, whatever address it names (N238), and what is remembered at that
-/// address: after a restart a client may give up what it never registered with this run of the services.
+/// Takes out what a connection has in a service, whatever address it names (N238), and what is left at that
+/// address: after a restart or a failover a client may give up what it registered over an earlier connection.
 async fn withdraw(
     services: &Services,
     connection: &Connection,
@@ -145,10 +145,7 @@ async fn withdraw(
 ) -> Result<(), Refusal> {
     let client = client(connection);
     let step = services.naming.step(move |naming, now| {
-        naming.deregister(now, &client, &key);
-        if let Some(named) = named {
-            naming.forget(now, &key, &named.ip, named.port);
-        }
+        naming.deregister_at(now, &client, &key, named.as_ref().map(|named| (&*named.ip, named.port)));
     });
     Ok(step.await?)
 }

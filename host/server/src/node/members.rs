@@ -11,6 +11,7 @@ use muster_config::listening::LISTENING;
 use muster_core::cluster::NodeId;
 use muster_registry::opinions::{LOOK, Observer};
 use muster_registry::rollout::{FILE, VERSIONS, Versions};
+use muster_registry::shutdown;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -23,8 +24,10 @@ pub(super) async fn join(
     cluster: Option<(Taken, Psk, Links)>,
 ) -> Result<Option<Arc<Hub>>, StartError> {
     let Some(((socket, address), psk, links)) = cluster else { return Ok(None) };
+    let id = NodeId(node.store.node_id());
+    shutdown::announce_on_stop(&node.stages.front, id, links.clone(), registry.naming.clone());
     let options = HubOptions {
-        id: NodeId(node.store.node_id()),
+        id,
         address: format!("{}:{}", node.host, node.port),
         psk,
         links,
@@ -51,6 +54,7 @@ fn answers(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: 
         let observer = observer.clone();
         async move { Some(observer.look(look).await) }
     });
+    shutdown::listen(&mut answers, registry.naming.clone());
     let files = registry.files.clone();
     answers.on(FILE, move |part| {
         let files = files.clone();

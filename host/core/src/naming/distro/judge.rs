@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Connections of a node that does not serve are forgotten after this long, in milliseconds (N339).
 /// Source: Nacos `nacos.naming.client.expired.time`.
 pub const CLIENT_EXPIRY: Millis = Millis::from_secs(180);
-/// Time for the clients of a node that was restarted to come back and register again, in milliseconds; until
-/// then their former connections stay listed, so that no list is short.
-pub const FORMER_GRACE: Millis = Millis::from_secs(30);
+/// Default time for the clients of a member that shut down or restarted to register again, in milliseconds. Until then their
+/// former connections stay listed, so that no list is short.
+pub const RECONNECT_GRACE: Millis = Millis::from_secs(30);
 /// How often both are looked for, in milliseconds. Source: Nacos `ConnectionBasedClientManager` (5 s).
 const SWEEP_EVERY: Millis = Millis::from_secs(5);
 
@@ -117,10 +117,14 @@ impl Naming {
         Some((key.clone(), now.since(publication.beat.at())))
     }
 
-    /// Others heard clients that this node judges.
+    /// Others heard clients that this node judges, or asked about.
     pub(super) fn renewed(&mut self, now: Millis, heard: Vec<(Key, Millis)>) {
-        for (Key { client, service }, age) in heard {
-            let at = now - age;
+        for (key, age) in heard {
+            if matches!(key.client, ClientId::Connection(_)) {
+                self.confirm_connection(now, &key);
+                continue;
+            }
+            let (Key { client, service }, at) = (key, now - age);
             let Some(publication) = self.registry.publication(&client, &service) else { continue };
             if publication.beat.heard() == Heard::Assumed || at > publication.beat.at() {
                 publication.beat = Sign::new(at, Heard::Relayed);
@@ -148,13 +152,15 @@ impl Naming {
         }
         distro.sweep_at = Some(now + SWEEP_EVERY);
         self.note_absent(now);
-        self.forget_connections(now);
+        self.suspect_connections(now);
         self.forget_former(now);
+        self.expire_closed(now);
+        self.suspect_duplicates(now);
     }
 
-    /// Forgets the connections of members that have not served for long. One of those that do serve does it
+    /// Suspects the connections of members that have not served for long. One of those that do serve does it
     /// for all.
-    fn forget_connections(&mut self, now: Millis) {
+    fn suspect_connections(&mut self, now: Millis) {
         let Some(distro) = &self.distro else { return };
         let long =
             |(writer, since): (&NodeId, &Millis)| (now.since(*since) >= CLIENT_EXPIRY).then_some(*writer);
@@ -165,8 +171,7 @@ impl Naming {
             ClientId::Address { .. } => false,
         };
         for key in keys.filter(mine).collect::<Vec<_>>() {
-            tracing::info!(client = %key.client, service = %key.service, "instance removed: its node is gone");
-            self.write_gone(now, &key);
+            self.suspect(now, key);
         }
     }
 

@@ -1,6 +1,5 @@
 //! The first load: a node that starts asks one member after the other for all data, and serves when it has them.
 
-use super::judge::FORMER_GRACE;
 use super::record;
 use crate::cluster::message::{MOST_INSTANCES, MOST_RECORDS};
 use crate::cluster::{Key, Message, NodeId, Record};
@@ -62,7 +61,7 @@ impl Naming {
         let next = others().find(|(_, serves)| **serves).or_else(|| others().next());
         let Some(from) = next.map(|(id, _)| *id) else {
             distro.load = Load::Done;
-            distro.former_until = Some(now + FORMER_GRACE);
+            distro.former_until = Some(now + self.options.reconnect_grace);
             self.out.push(Effect::Loaded);
             return;
         };

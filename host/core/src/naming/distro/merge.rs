@@ -67,7 +67,7 @@ impl Naming {
         let sick = !instances.is_empty() && instances.iter().all(|instance| !instance.healthy);
         let object = sick && self.hears(now, key) && matches!(key.client, ClientId::Address { .. });
         self.put(now, key, version, None);
-        self.put_synced(now, key, instances, !sick);
+        self.put_synced(now, key, version, instances, !sick);
         if object {
             self.registry.turn(&key.client, &key.service, true);
             self.object(now, key);
@@ -91,7 +91,14 @@ impl Naming {
     }
 
     /// `alive`: the record says that its client was heard, wherever.
-    fn put_synced(&mut self, now: Millis, key: &Key, instances: Vec<Arc<Instance>>, alive: bool) {
+    fn put_synced(
+        &mut self,
+        now: Millis,
+        key: &Key,
+        version: Version,
+        instances: Vec<Arc<Instance>>,
+        alive: bool,
+    ) {
         let (client, service) = (&key.client, &self.registry.own(&key.service));
         self.arm_idle(now, client);
         let hears = self.hears(now, key);
@@ -103,10 +110,13 @@ impl Naming {
             _ => Sign::new(now, Heard::Relayed),
         };
         let beat_due = known.map(|known| known.beat_due).unwrap_or_default();
-        let publication = Publication { instances: instances.into(), beat, beat_due, target };
+        let publication =
+            Publication { instances: instances.into(), beat, beat_due, target, precedence: version.stamp };
         let pulse = self.registry.publish(now, client, service, true, publication);
         if !same {
             self.aim(now, client, service);
+        }
+        if !same || self.registry.set_precedence(client, service, version.stamp) {
             self.changed(now, service);
         }
         self.expect_beat_by(now, client, service, pulse);
@@ -116,8 +126,8 @@ impl Naming {
     fn object(&mut self, now: Millis, key: &Key) {
         if let Some(distro) = &mut self.distro {
             distro.counters.objections += 1;
-            distro.write(now, key.clone(), Word::Node, true);
         }
+        self.wrote(now, &key.client, &key.service, Word::Node);
         self.changed(now, &key.service);
     }
 
@@ -140,13 +150,15 @@ impl Naming {
     }
 
     /// Whether this node itself hears the client, so that nobody else can call it silent.
-    fn hears(&self, now: Millis, key: &Key) -> bool {
+    pub(super) fn hears(&self, now: Millis, key: &Key) -> bool {
         let service = self.registry.services.get(&key.service);
         let Some(publication) = service.and_then(|service| service.publications.get(&key.client)) else {
             return false;
         };
         match key.client {
-            ClientId::Connection(_) => self.is_here(&key.client),
+            ClientId::Connection(_) => {
+                self.is_here(&key.client) && self.distro.as_ref().is_none_or(|distro| !distro.shutting_down)
+            }
             ClientId::Address { .. } => {
                 let Some(instance) = publication.instances.first() else { return false };
                 let (unhealthy, _) = self.silence_limits(&key.service, instance);

@@ -3,9 +3,11 @@
 //! Every node takes every write. It stamps the write with a version and sends it to all others at once; what
 //! they send is merged. Nothing here runs in a node that is alone.
 
+mod inquiry;
 mod judge;
 mod load;
 mod merge;
+mod stale;
 mod verify;
 
 use super::{Effect, Naming};
@@ -17,9 +19,10 @@ use crate::cluster::{Gone, Key, Message, NodeId, Record, State, Version, View};
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
 use load::Load;
+use stale::StaleCopies;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use judge::{CLIENT_EXPIRY, FORMER_GRACE};
+pub use judge::{CLIENT_EXPIRY, RECONNECT_GRACE};
 pub use load::LOAD_TIMEOUT;
 pub use verify::VERIFY_EVERY;
 
@@ -40,6 +43,8 @@ pub(super) struct Distro {
     /// beats of clients that others judge: when they came
     heard: BTreeMap<Key, Millis>,
     renew_at: Option<Millis>,
+    /// overdue publications, with their silence, to ask the other members about at the end of this tick
+    inquiries: Vec<(Key, Millis)>,
     verify_at: Option<Millis>,
     load: Load,
     /// what it has was loaded from one that knew all there was
@@ -49,6 +54,8 @@ pub(super) struct Distro {
     sweep_at: Option<Millis>,
     /// until when connections of this node's former life may still be listed
     former_until: Option<Millis>,
+    stale: StaleCopies,
+    shutting_down: bool,
     counters: DistroCounters,
 }
 
@@ -103,12 +110,15 @@ impl Distro {
             outboxes: BTreeMap::new(),
             heard: BTreeMap::new(),
             renew_at: None,
+            inquiries: Vec::new(),
             verify_at: None,
             load: Load::Waiting,
             whole: false,
             absent: BTreeMap::new(),
             sweep_at: None,
             former_until: None,
+            stale: StaleCopies::default(),
+            shutting_down: false,
             counters: DistroCounters::default(),
         }
     }
@@ -116,7 +126,7 @@ impl Distro {
     /// Stamps a write of this node and has it sent to all others. The word of a client carries the time. What
     /// a node finds out by itself comes right after what it found it out about: it never outdoes a word of the
     /// client that has not arrived yet.
-    fn write(&mut self, now: Millis, key: Key, word: Word, there: bool) {
+    fn write(&mut self, now: Millis, key: Key, word: Word, there: bool) -> Version {
         let known = self.ledger.get(&key).map(|entry| entry.version);
         let version = match (word, known) {
             (Word::Node, Some(known)) => Version { stamp: known.stamp.saturating_add(1), node: self.id },
@@ -127,6 +137,7 @@ impl Distro {
         for outbox in self.outboxes.values_mut() {
             outbox.add(key.clone());
         }
+        version
     }
 
     /// The date at `now`.
@@ -136,8 +147,14 @@ impl Distro {
 
     fn next_deadline(&self) -> Option<Millis> {
         let outboxes = self.outboxes.values().filter_map(Outbox::next_deadline);
-        let own =
-            [self.renew_at, self.verify_at, self.sweep_at, self.load.deadline(), self.ledger.next_purge()];
+        let own = [
+            self.renew_at,
+            self.verify_at,
+            self.sweep_at,
+            self.stale.inquire_at,
+            self.load.deadline(),
+            self.ledger.next_purge(),
+        ];
         outboxes.chain(own.into_iter().flatten()).min()
     }
 }
@@ -186,7 +203,9 @@ impl Naming {
             Message::Differ { writer, buckets } => self.differs(from, writer, &buckets),
             Message::Versions { writer, buckets, known } => self.versions(from, writer, &buckets, known),
             Message::Want { keys } => self.wanted(from, keys),
-            Message::Renew { heard } => self.renewed(now, heard),
+            Message::Renew { inquiry: Some(inquiry), .. } => self.answer_inquiry(now, from, &inquiry),
+            Message::Renew { heard, relay_to: Some(asker), .. } => self.send(asker, Message::renew(heard)),
+            Message::Renew { heard, .. } => self.renewed(now, heard),
             Message::Load { after } => self.page(now, from, after),
             Message::Page { after, records, next, complete } => {
                 self.loaded_page(now, from, &after, records, next, complete);
@@ -217,14 +236,27 @@ impl Naming {
         self.out.push(Effect::Send { to, message: Box::new(message) });
     }
 
-    /// A publication is now as the registry says.
+    /// Records a write to a publication, which is now as the registry says. A registration takes precedence over earlier ones.
     pub(super) fn wrote(&mut self, now: Millis, client: &ClientId, service: &ServiceKey, word: Word) {
-        if self.distro.is_none() || !client.is_ephemeral() {
+        if !client.is_ephemeral() {
             return;
         }
-        let there = self.registry.publication(client, service).is_some();
-        if let Some(distro) = &mut self.distro {
-            distro.write(now, Key::new(client, service), word, there);
+        let precedence = match (&mut self.distro, word) {
+            (Some(distro), _) => {
+                let there = self.registry.publication(client, service).is_some();
+                distro.write(now, Key::new(client, service), word, there).stamp
+            }
+            (None, Word::Client) => {
+                self.client_writes += 1;
+                self.client_writes
+            }
+            (None, Word::Node) => return,
+        };
+        if self.registry.set_precedence(client, service, precedence) {
+            self.changed(now, service);
+            if let (Some(distro), Word::Client) = (&mut self.distro, word) {
+                distro.stale.contested.insert(service.clone());
+            }
         }
     }
 
@@ -249,6 +281,8 @@ impl Naming {
         }
         self.verify_due(now);
         self.sweep_due(now);
+        self.suspects_due(now);
+        self.send_inquiries();
         self.load_due(now);
     }
 
@@ -275,7 +309,7 @@ impl Naming {
         }
         for (owner, entries) in by_owner {
             for part in entries.chunks(MOST_KEYS) {
-                self.send(owner, Message::Renew { heard: part.to_vec() });
+                self.send(owner, Message::renew(part.to_vec()));
             }
         }
     }

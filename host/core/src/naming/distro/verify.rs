@@ -23,7 +23,9 @@ impl Naming {
         if !distro.load.is_done() {
             return;
         }
-        let absent = distro.ledger.writers().filter(|writer| !distro.view.serves(*writer));
+        // Also members of which this node holds nothing: their first write may have to come through a third member.
+        let known = distro.ledger.writers().chain(distro.view.others.keys().copied());
+        let absent = known.filter(|writer| !distro.view.serves(*writer));
         let writers: BTreeSet<NodeId> = absent.chain([distro.id]).collect();
         let writers: Vec<_> =
             writers.into_iter().map(|writer| (writer, distro.ledger.digest(writer))).collect();

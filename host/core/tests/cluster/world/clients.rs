@@ -80,7 +80,7 @@ impl World {
         let since = self.http[client].since;
         let crashed = self.crashes.iter().any(|at| (since..since + 200).contains(at));
         let young = self.now < since + 200;
-        let rough = self.plan.partitions || self.plan.loss > 0 || self.plan.blackouts;
+        let rough = self.is_network_faulty() || self.plan.blackouts;
         hold(Promise::NobodyWhoBeatsIsForgotten, rough || crashed || young, || {
             format!("client {client} at {}", self.now)
         });
@@ -115,13 +115,16 @@ impl World {
                 naming.subscribe(now, subscription);
             });
             for index in self.connected[client].services.clone() {
-                self.register_connected(client, index);
+                if self.plan.failovers && index > 0 && self.up_to(1) == 0 {
+                    self.deregister_connected(client, index);
+                } else {
+                    self.register_connected(client, index);
+                }
             }
         } else if self.stormy() {
             let index = 1 + self.up_to(2) as usize;
-            if self.connected[client].services.remove(&index) {
-                let (id, node) = (self.connected[client].id.clone(), self.connected[client].node);
-                self.step(node, |naming, now| naming.deregister(now, &id, &service(index)));
+            if self.connected[client].services.contains(&index) {
+                self.deregister_connected(client, index);
             } else {
                 self.connected[client].services.insert(index);
                 self.register_connected(client, index);
@@ -132,12 +135,26 @@ impl World {
         }
     }
 
+    fn deregister_connected(&mut self, client: usize, index: usize) {
+        let is_named = !self.sabotaged(Sabotage::IgnoresTheDeregisteredAddress);
+        let known = &mut self.connected[client];
+        known.services.remove(&index);
+        known.written.insert(index, self.now);
+        let (id, node, address) =
+            (known.id.clone(), known.node, is_named.then_some(("10.0.1.1", known.port)));
+        self.step(node, |naming, now| naming.deregister_at(now, &id, &service(index), address));
+    }
+
     fn register_connected(&mut self, client: usize, index: usize) {
-        if self.sabotaged(Sabotage::DropsAWrite) && client == 1 {
+        self.connected[client].written.insert(index, self.now);
+        let Connected { id, node, port, life, .. } = &self.connected[client];
+        if (self.sabotaged(Sabotage::DropsAWrite) && client == 1)
+            || (self.sabotaged(Sabotage::DropsAnUpdate) && *life > 1)
+        {
             return;
         }
-        let Connected { id, node, port, .. } = &self.connected[client];
-        let (id, node, instance) = (id.clone(), *node, Instance::new("10.0.1.1", *port));
+        let instance = Instance { weight: *life as f64, ..Instance::new("10.0.1.1", *port) };
+        let (id, node) = (id.clone(), *node);
         self.step(node, |naming, now| naming.register(now, &id, &service(index), instance)).unwrap().unwrap();
     }
 }

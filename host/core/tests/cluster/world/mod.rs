@@ -40,7 +40,11 @@ pub(crate) struct Plan {
     /// packets of a hundred that are lost, while the storm lasts
     pub(crate) loss: u64,
     pub(crate) partitions: bool,
+    /// one link between two nodes is broken at a time; clients reach all nodes
+    pub(crate) broken_links: bool,
     pub(crate) crashes: bool,
+    /// half of the crashes are graceful shutdowns, and clients that reconnect deregister some of their instances
+    pub(crate) failovers: bool,
     /// now and then all nodes crash at the same time
     pub(crate) blackouts: bool,
     /// how far the clocks of two nodes may be apart, in milliseconds
@@ -74,6 +78,12 @@ pub(crate) enum Sabotage {
     HearsNoOpinions,
     /// what is done is to be done again at once
     NeverDone,
+    /// no member is asked before a client is declared silent
+    DropsInquiries,
+    /// a client that reconnects is acknowledged, and its former registration stays
+    DropsAnUpdate,
+    /// a deregistration affects only the connection that sends it
+    IgnoresTheDeregisteredAddress,
 }
 
 enum Packet {
@@ -147,8 +157,11 @@ struct Connected {
     port: u16,
     id: ClientId,
     node: usize,
+    /// counts its connections; it is the weight of the instances that it registers
     life: u64,
     services: BTreeSet<usize>,
+    /// when it last registered in each service, or deregistered
+    written: BTreeMap<usize, u64>,
 }
 
 pub(crate) struct World {
@@ -160,6 +173,8 @@ pub(crate) struct World {
     remembered: Vec<Vec<(ServiceKey, Vec<Instance>)>>,
     /// which part of the network a node is in
     side: Vec<usize>,
+    /// two nodes that cannot reach each other
+    broken_link: Option<[usize; 2]>,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
     next_event: u64,
@@ -197,6 +212,7 @@ impl World {
             nodes: Vec::new(),
             remembered: vec![Vec::new(); plan.nodes],
             side: vec![0; plan.nodes],
+            broken_link: None,
             queue: BinaryHeap::new(),
             events: BTreeMap::new(),
             next_event: 0,
@@ -222,8 +238,14 @@ impl World {
         }
         for index in 0..3_u16 {
             let id = ClientId::Connection("none".into());
-            let client =
-                Connected { port: 9_000 + index, id, node: usize::MAX, life: 0, services: BTreeSet::new() };
+            let client = Connected {
+                port: 9_000 + index,
+                id,
+                node: usize::MAX,
+                life: 0,
+                services: BTreeSet::new(),
+                written: BTreeMap::new(),
+            };
             world.connected.push(client);
             let at = 6_000 + world.up_to(1_000);
             world.at(at, Event::Connection(usize::from(index)));
@@ -308,6 +330,7 @@ impl World {
             Event::Connection(client) => self.connection(client),
             Event::Beat(client) => {
                 self.the_stable_service_is_listed();
+                self.connections_are_listed_as_acknowledged();
                 self.beat(client);
             }
             Event::Weather => self.weather(),

@@ -5,7 +5,7 @@ use muster_core::cluster::{Message, NodeId};
 
 impl World {
     pub(super) fn cut(&self, from: usize, to: usize) -> bool {
-        self.side[from] != self.side[to]
+        self.side[from] != self.side[to] || [Some([from, to]), Some([to, from])].contains(&self.broken_link)
     }
 
     pub(super) fn transmit(&mut self, from: usize, to: usize, packet: Packet) {
@@ -79,10 +79,19 @@ impl World {
                 self.http[client].side = if heal { 0 } else { self.up_to(1) as usize };
             }
         }
+        // A link stays broken for several rounds on average, so that its ends go from SUSPICIOUS to DOWN.
+        if self.plan.broken_links && (self.broken_link.is_none() || self.up_to(2) == 0) {
+            let nodes = self.plan.nodes as u64;
+            let ends = [self.up_to(nodes - 1) as usize, self.up_to(nodes - 1) as usize];
+            self.broken_link = (ends[0] != ends[1]).then_some(ends);
+        }
         let running = self.nodes.iter().filter(|node| node.as_ref().is_some_and(|node| node.ready)).count();
         if self.plan.crashes && running > 2 && self.up_to(1) == 0 {
             let node = self.up_to(self.plan.nodes as u64 - 1) as usize;
-            self.crash(node, 25_000);
+            if self.plan.failovers && self.up_to(1) == 0 {
+                self.announce_shutdown(node);
+            }
+            self.crash(node, if self.plan.failovers { 60_000 } else { 25_000 });
         }
         let all_serve = running == self.plan.nodes;
         // once the first client has registered, and while there is time for it to come back
@@ -97,6 +106,7 @@ impl World {
 
     pub(super) fn calm_down(&mut self) {
         self.side.fill(0);
+        self.broken_link = None;
         self.http.iter_mut().for_each(|client| client.side = 0);
         self.catch_up();
     }
@@ -106,6 +116,7 @@ impl World {
         let keeps = self.sabotaged(Sabotage::KeepsToItself) && from == 0 && !self.stormy();
         match message {
             Message::Sync { .. } | Message::Versions { .. } | Message::Page { .. } => keeps,
+            Message::Renew { inquiry: Some(_), .. } => self.sabotaged(Sabotage::DropsInquiries),
             _ => false,
         }
     }

@@ -57,6 +57,15 @@ impl World {
         self.catch_up();
     }
 
+    pub(super) fn announce_shutdown(&mut self, node: usize) {
+        if self.step(node, |naming, _| naming.begin_shutdown()).is_none() {
+            return;
+        }
+        for other in (0..self.plan.nodes).filter(|other| *other != node) {
+            self.step(other, |naming, now| naming.member_shuts_down(now, NodeId(node as u64 + 1)));
+        }
+    }
+
     pub(super) fn crash(&mut self, node: usize, most: u64) {
         let Some(former) = self.nodes[node].take() else { return };
         let lists = former.published.into_iter().map(|(key, snapshot)| {
@@ -108,6 +117,7 @@ impl World {
                 hold(Promise::NoEmptyPush, !(gap && calm && known.ready), || format!("shown at {now}"));
                 known.published.insert(snapshot.key.clone(), snapshot.clone());
                 self.steady_ones_are_healthy(&snapshot.instances);
+                self.beating_instances_are_healthy(node, &snapshot);
             }
             Effect::Unpublish(key) => drop(known.published.remove(&key)),
             Effect::Send { to: GHOST, .. } => {}

@@ -2,10 +2,15 @@
 
 use super::{Sabotage, UNDER_WAY, World, db, service};
 use muster_core::cluster::owner;
+use muster_core::naming::ServiceSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long after the storm a target may wait for its next check: the longest interval (5 s) and its jitter twice.
 const CHECKED_WITHIN: u64 = 15_000;
+/// How long the inquiries about a stale copy take (3 s), and the removal on its way to the others.
+const STALE_COPY_REMOVED_WITHIN: u64 = 4_000 + UNDER_WAY;
+/// How long before a timeout the last inquiry is sent. A registration after that may cross the timeout of the former one.
+const LAST_INQUIRY: u64 = 1_500 + UNDER_WAY;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Promise {
@@ -20,6 +25,9 @@ pub(crate) enum Promise {
     BrokenChecksTurnNobody,
     OneBlindNodeTurnsNobody,
     WorkEnds,
+    BeatingInstanceStaysHealthy,
+    NewestRegistrationIsListed,
+    DeregistrationTakesEffect,
 }
 
 impl Promise {
@@ -36,6 +44,10 @@ impl Promise {
             Self::BrokenChecksTurnNobody => "README: a broken plugin never makes an instance unhealthy",
             Self::OneBlindNodeTurnsNobody => "health.second-opinions",
             Self::WorkEnds => "README: nothing grows without bound",
+            Self::BeatingInstanceStaysHealthy => "host/server/README.md: one broken link",
+            Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
+                "host/server/README.md: failover"
+            }
         }
     }
 }
@@ -135,8 +147,7 @@ impl World {
     /// Whoever asks a node that serves is shown the service that somebody has published all the time.
     pub(super) fn the_stable_service_is_listed(&self) {
         let first = &self.http[0];
-        let rough = self.plan.partitions || self.plan.loss > 0;
-        if rough || !first.services.contains(&0) || self.now < first.since + UNDER_WAY {
+        if self.is_network_faulty() || !first.services.contains(&0) || self.now < first.since + UNDER_WAY {
             return;
         }
         for (index, node) in self.nodes.iter().enumerate() {
@@ -144,6 +155,64 @@ impl World {
             let listed = node.published.get(&self.stable).is_some_and(|list| !list.instances.is_empty());
             hold(Promise::NoEmptyPush, listed, || format!("node {index} lists nothing at {}", self.now));
         }
+    }
+
+    /// No node lists an instance as unhealthy whose heartbeats are acknowledged, while all nodes are connected through others.
+    pub(super) fn beating_instances_are_healthy(&self, node: usize, list: &ServiceSnapshot) {
+        if self.plan.partitions || self.plan.loss > 0 || self.plan.crashes || self.plan.blackouts {
+            return;
+        }
+        for client in self.http.iter().filter(|client| self.now > client.since + LAST_INQUIRY) {
+            let (ip, port) = client.id.ip_and_port();
+            let beats = client.services.iter().any(|index| service(*index) == list.key);
+            let listed = list.find(ip, port.parse().unwrap(), "DEFAULT").filter(|_| beats);
+            hold(Promise::BeatingInstanceStaysHealthy, listed.is_none_or(|one| one.healthy), || {
+                format!("node {node} lists {} of {} as unhealthy at {}", client.id, list.key, self.now)
+            });
+        }
+    }
+
+    /// Every node that serves lists what a client last registered, over whichever connection, and not what it deregistered.
+    pub(super) fn connections_are_listed_as_acknowledged(&self) {
+        if !self.plan.failovers {
+            return;
+        }
+        let serving = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((index, node.as_ref()?)));
+        for (index, node) in serving.filter(|(_, node)| node.ready) {
+            // After a restart in a cluster that is younger than the restart hold, a node also lists what it had before.
+            let remembers = node.naming.counters().remembered > 0;
+            for client in self.connected.iter().filter(|client| client.node != usize::MAX) {
+                for (number, at) in &client.written {
+                    let list = node.published.get(&service(*number));
+                    let weight = list
+                        .and_then(|list| list.find("10.0.1.1", client.port, "DEFAULT"))
+                        .map(|one| one.weight as u64);
+                    let detail = || {
+                        format!(
+                            "node {index} lists weight {weight:?} for {} in s{number} at {}, written at {at}",
+                            client.id, self.now
+                        )
+                    };
+                    if client.services.contains(number) {
+                        let holds = self.now < at + UNDER_WAY || weight == Some(client.life);
+                        hold(Promise::NewestRegistrationIsListed, holds, detail);
+                    } else {
+                        // A node that crashes takes its inquiries with it; the copy then expires.
+                        let until = at + STALE_COPY_REMOVED_WITHIN;
+                        let is_interrupted = self.crashes.iter().any(|crash| (*at..until).contains(crash));
+                        hold(
+                            Promise::DeregistrationTakesEffect,
+                            self.now < until || is_interrupted || remembers || weight.is_none(),
+                            detail,
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn is_network_faulty(&self) -> bool {
+        self.plan.partitions || self.plan.loss > 0 || self.plan.broken_links
     }
 
     pub(super) fn sabotaged(&self, sabotage: Sabotage) -> bool {

@@ -1,0 +1,72 @@
+//! Inquiries: before a member declares a client silent, it asks whether another member hears it.
+//!
+//! Each member that receives an inquiry relays it once, and relays the answers back, so a single broken link hides no client
+//! (the indirect probe of SWIM). Only overdue clients are asked about, so a healthy cluster sends no inquiries.
+
+use crate::cluster::message::{Inquiry, MOST_KEYS};
+use crate::cluster::{Key, Message, NodeId};
+use crate::ids::ClientId;
+use crate::naming::Naming;
+use crate::naming::registry::Heard;
+use crate::time::Millis;
+
+impl Naming {
+    /// Queues an inquiry about a publication that has been silent for `silent`. It is sent at the end of the tick.
+    pub(in crate::naming) fn inquire(&mut self, key: Key, silent: Millis) {
+        if let Some(distro) = &mut self.distro {
+            distro.inquiries.push((key, silent));
+        }
+    }
+
+    /// Whether there is another member to ask.
+    pub(in crate::naming) fn has_peers(&self) -> bool {
+        self.distro.as_ref().is_some_and(|distro| !distro.view.others.is_empty())
+    }
+
+    pub(super) fn send_inquiries(&mut self) {
+        let Some(distro) = &mut self.distro else { return };
+        let asker = distro.id;
+        for silent in std::mem::take(&mut distro.inquiries).chunks(MOST_KEYS) {
+            self.broadcast_inquiry(&Inquiry { asker, silent: silent.to_vec() });
+        }
+    }
+
+    /// Includes members that seem down: the view lags behind a link that has recovered.
+    fn broadcast_inquiry(&mut self, inquiry: &Inquiry) {
+        let Some(distro) = &self.distro else { return };
+        let peers: Vec<NodeId> = distro.view.others.keys().copied().collect();
+        for peer in peers.into_iter().filter(|peer| *peer != inquiry.asker) {
+            self.send(
+                peer,
+                Message::Renew { heard: Vec::new(), inquiry: Some(inquiry.clone()), relay_to: None },
+            );
+        }
+    }
+
+    /// Reports the clients that this node heard more recently than the asker did, and relays the inquiry if it came directly.
+    pub(super) fn answer_inquiry(&mut self, now: Millis, from: NodeId, inquiry: &Inquiry) {
+        let is_direct = from == inquiry.asker;
+        let newer = |(key, silent): &(Key, Millis)| {
+            self.own_silence(now, key).filter(|own| own < silent).map(|own| (key.clone(), own))
+        };
+        let heard: Vec<_> = inquiry.silent.iter().filter_map(newer).collect();
+        if !heard.is_empty() {
+            let relay_to = (!is_direct).then_some(inquiry.asker);
+            self.send(from, Message::Renew { heard, inquiry: None, relay_to });
+        }
+        if is_direct {
+            self.broadcast_inquiry(inquiry);
+        }
+    }
+
+    /// Returns how long ago the client last spoke to this node; zero for an open connection.
+    ///
+    /// Relayed heartbeats do not count. Each hop makes one look newer, so members could keep a dead client alive between them.
+    fn own_silence(&self, now: Millis, key: &Key) -> Option<Millis> {
+        let beat = self.registry.services.get(&key.service)?.publications.get(&key.client)?.beat;
+        match key.client {
+            ClientId::Connection(_) => self.hears(now, key).then_some(Millis(0)),
+            ClientId::Address { .. } => (beat.heard() == Heard::Here).then(|| now.since(beat.at())),
+        }
+    }
+}

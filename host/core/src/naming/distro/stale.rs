@@ -1,0 +1,227 @@
+//! Stale copies: publications of connections that ended together with their member.
+//!
+//! A copy outlives its connection so that lists stay complete while the client reconnects. It is removed when the client
+//! registers or deregisters the same instance elsewhere, or when its time is up.
+//!
+//! A member that looks down may only be unreachable from here, and one that looks up may have restarted. So a copy first becomes
+//! a *suspect*, and is removed only if no member answers the [inquiries](super::inquiry) about it. Should that be wrong, the
+//! member that holds the connection objects, which restores the copy.
+
+use crate::cluster::{Key, NodeId, Version};
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Instance, Place};
+use crate::naming::Naming;
+use crate::time::Millis;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+/// Number of unanswered inquiries after which a suspect is removed.
+const MAX_INQUIRIES: u8 = 3;
+/// Time that members have to answer each of them, in milliseconds.
+const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
+
+/// Copies that are, or may be, stale.
+#[derive(Debug, Default)]
+pub(super) struct StaleCopies {
+    suspects: BTreeMap<Key, Suspect>,
+    /// when the suspects are next asked about
+    pub(super) inquire_at: Option<Millis>,
+    /// copies whose member announced its shutdown, with the end of their reconnect grace
+    closed: BTreeMap<Key, Millis>,
+    /// services in which a client has just registered an instance that another client may publish, too
+    pub(super) contested: BTreeSet<ServiceKey>,
+}
+
+#[derive(Debug)]
+struct Suspect {
+    /// A newer version ends the suspicion.
+    version: Version,
+    inquiries: u8,
+}
+
+impl Naming {
+    /// Notes that this node is shutting down. It no longer vouches for its connections, whose clients are moving to other members.
+    pub fn begin_shutdown(&mut self) {
+        if let Some(distro) = &mut self.distro {
+            distro.shutting_down = true;
+        }
+    }
+
+    /// Notes that `member` is shutting down. The instances of its connections stay listed for the reconnect grace.
+    pub fn member_shuts_down(&mut self, now: Millis, member: NodeId) {
+        let Some(distro) = &mut self.distro else { return };
+        let until = now + self.options.reconnect_grace;
+        let keys = distro.ledger.written_by(member).into_iter();
+        let connections = keys.filter(|key| matches!(key.client, ClientId::Connection(_)));
+        distro.stale.closed.extend(connections.map(|key| (key, until)));
+    }
+
+    /// Removes the copies of members that shut down more than the reconnect grace ago. A member that is back removes its own, after
+    /// a new grace for clients that know no other member.
+    pub(super) fn expire_closed(&mut self, now: Millis) {
+        let Some(distro) = &mut self.distro else { return };
+        let mut closed = std::mem::take(&mut distro.stale.closed);
+        closed.retain(|key, until| {
+            let is_expired = *until <= now && self.is_holder_down(key);
+            if is_expired {
+                self.remove_copy(now, key, "its member has shut down");
+            }
+            self.live_version(key).is_some()
+        });
+        if let Some(distro) = &mut self.distro {
+            distro.stale.closed = closed;
+        }
+    }
+
+    /// Suspects the copies that the registrations since the last call replace. Needs current snapshots.
+    pub(in crate::naming) fn suspect_replaced(&mut self, now: Millis) {
+        while let Some(service) = self.distro.as_mut().and_then(|distro| distro.stale.contested.pop_first()) {
+            for key in self.duplicates(now, &service) {
+                self.suspect(now, key);
+            }
+        }
+    }
+
+    /// Suspects the copies of members that are down where a live client publishes the same instance, even if it registered first.
+    pub(super) fn suspect_duplicates(&mut self, now: Millis) {
+        if self.distro.as_ref().is_none_or(|distro| distro.absent.is_empty()) {
+            return;
+        }
+        let duplicates = self.registry.services.keys().flat_map(|service| self.duplicates(now, service));
+        for key in duplicates.filter(|key| self.is_holder_down(key)).collect::<Vec<_>>() {
+            self.suspect(now, key);
+        }
+    }
+
+    /// Returns the copies in `service` that duplicate what live clients of this node publish.
+    fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<Key> {
+        let Some(known) = self.registry.services.get(service) else { return Vec::new() };
+        let (mut live, mut copies) = (HashMap::<Place<'_>, HashSet<&str>>::new(), Vec::new());
+        for (client, publication) in known.contested_publications() {
+            let key = Key::new(client, service);
+            if self.is_copy(client) {
+                copies.push((key, &publication.instances));
+            } else if self.hears(now, &key) {
+                publication
+                    .instances
+                    .iter()
+                    .for_each(|one| live.entry(one.place()).or_default().extend(host(client)));
+            }
+        }
+        copies.retain(|(key, instances)| {
+            let is_same_host =
+                |hosts: &HashSet<&str>| host(&key.client).is_some_and(|host| hosts.contains(host));
+            let is_taken = |one: &Instance| live.contains_key(&one.place());
+            is_superseded(instances, is_taken, |one| live.get(&one.place()).is_some_and(is_same_host))
+        });
+        copies.into_iter().map(|(key, _)| key).collect()
+    }
+
+    /// Removes stale copies of the addresses that `client` has deregistered: at once if their member is known to be gone, so
+    /// that the client reads its own write.
+    pub(in crate::naming) fn remove_deregistered_copies(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        addresses: &HashSet<(&str, u16)>,
+    ) {
+        let (Some(distro), Some(known)) = (&self.distro, self.registry.services.get(service)) else { return };
+        if !addresses.iter().any(|(ip, port)| known.may_list(ip, *port)) {
+            return;
+        }
+        let is_taken = |one: &Instance| addresses.contains(&(&*one.ip, one.port));
+        let copies = known.publications.iter().filter(|(other, publication)| {
+            is_superseded(&publication.instances, is_taken, |one| {
+                is_taken(one) && host(other) == host(client)
+            }) && self.is_copy(other)
+        });
+        let is_orphan = |key: &Key| self.is_holder_down(key) || distro.stale.closed.contains_key(key);
+        let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
+            copies.map(|(other, _)| Key::new(other, service)).partition(is_orphan);
+        orphans.iter().for_each(|key| self.remove_copy(now, key, "it was deregistered at another member"));
+        others.into_iter().for_each(|key| self.suspect(now, key));
+    }
+
+    /// Starts the inquiries about a copy, unless they are under way.
+    pub(super) fn suspect(&mut self, now: Millis, key: Key) {
+        let (Some(version), Some(distro)) = (self.live_version(&key), &mut self.distro) else { return };
+        if distro.stale.suspects.get(&key).is_none_or(|suspect| suspect.version != version) {
+            distro.stale.suspects.insert(key, Suspect { version, inquiries: 0 });
+        }
+        distro.stale.inquire_at.get_or_insert(now);
+    }
+
+    /// Ends the suspicion of a copy whose member has answered. That member is alive, so its connections get their full time again.
+    pub(super) fn confirm_connection(&mut self, now: Millis, key: &Key) {
+        let Some(distro) = &mut self.distro else { return };
+        if let Some(suspect) = distro.stale.suspects.remove(key) {
+            distro.absent.entry(suspect.version.node).and_modify(|since| *since = now);
+        }
+    }
+
+    /// Asks about the suspects again, and removes those for which no member has answered.
+    pub(super) fn suspects_due(&mut self, now: Millis) {
+        let Some(distro) = &mut self.distro else { return };
+        if distro.stale.inquire_at.is_none_or(|at| at > now) {
+            return;
+        }
+        let mut suspects = std::mem::take(&mut distro.stale.suspects);
+        suspects.retain(|key, suspect| {
+            if self.live_version(key) != Some(suspect.version) {
+                return false;
+            }
+            if suspect.inquiries == MAX_INQUIRIES {
+                self.remove_copy(now, key, "no member holds its connection");
+                return false;
+            }
+            suspect.inquiries += 1;
+            self.inquire(key.clone(), INQUIRY_INTERVAL);
+            true
+        });
+        if let Some(distro) = &mut self.distro {
+            distro.stale.inquire_at = (!suspects.is_empty()).then_some(now + INQUIRY_INTERVAL);
+            distro.stale.suspects = suspects;
+        }
+    }
+
+    fn remove_copy(&mut self, now: Millis, key: &Key, reason: &str) {
+        tracing::info!(client = %key.client, service = %key.service, reason, "removed a stale registration");
+        self.write_gone(now, key);
+    }
+
+    /// Whether `client` is a connection to another member, or to this node before its restart.
+    fn is_copy(&self, client: &ClientId) -> bool {
+        matches!(client, ClientId::Connection(_)) && !self.is_here(client)
+    }
+
+    /// Whether the member that wrote a copy does not serve. That includes this node before its restart.
+    fn is_holder_down(&self, key: &Key) -> bool {
+        let holder = self.live_version(key).zip(self.distro.as_ref());
+        holder.is_some_and(|(version, distro)| !distro.view.serves(version.node))
+    }
+
+    fn live_version(&self, key: &Key) -> Option<Version> {
+        let entry = self.distro.as_ref()?.ledger.get(key)?;
+        entry.gone.is_none().then_some(entry.version)
+    }
+}
+
+/// Whether other clients have taken over a publication. `is_taken` says so of one instance, `is_taken_by_same_host` if that client
+/// connects from the same host as the publisher did.
+///
+/// A batch is removed only as a whole, so a part of it is enough only in the second case: an SDK deregisters a part of a batch by
+/// registering the rest.
+fn is_superseded(
+    instances: &[Arc<Instance>],
+    is_taken: impl Fn(&Instance) -> bool,
+    is_taken_by_same_host: impl Fn(&Instance) -> bool,
+) -> bool {
+    let is_whole = !instances.is_empty() && instances.iter().all(|one| is_taken(one));
+    is_whole || instances.iter().any(|one| is_taken_by_same_host(one))
+}
+
+/// Returns the host that a connection comes from; none for an HTTP client.
+fn host(client: &ClientId) -> Option<&str> {
+    matches!(client, ClientId::Connection(_)).then(|| client.ip_and_port().0)
+}

@@ -1,0 +1,336 @@
+//! Three nodes in scripted scenarios: clients that fail over, and a link that breaks.
+
+use muster_core::cluster::{Message, NodeId, View, owner};
+use muster_core::naming::{Beat, Effect, Naming};
+use muster_core::{ClientId, Instance, Millis, ServiceKey};
+use std::collections::{BTreeSet, VecDeque};
+
+const IP: &str = "10.0.0.5";
+const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+/// Port and weight of each healthy instance. The weight tells registrations apart.
+type List = Vec<(u16, u8)>;
+
+struct Trio {
+    now: Millis,
+    /// how far the clock of the first node is ahead
+    skew: Millis,
+    nodes: [Naming; 3],
+    /// every list that each node has published
+    lists: [Vec<List>; 3],
+    /// sender and receiver
+    broken: BTreeSet<(usize, usize)>,
+    inquiries: usize,
+}
+
+fn orders() -> ServiceKey {
+    ServiceKey::new("", "", "orders")
+}
+
+fn connection(host: &str, number: u8) -> ClientId {
+    ClientId::Connection(format!("{number}_{host}_{number}").into())
+}
+
+impl Trio {
+    fn new() -> Self {
+        let mut trio = Self {
+            now: Millis(1_700_000_000_000),
+            skew: Millis(0),
+            nodes: Default::default(),
+            lists: Default::default(),
+            broken: BTreeSet::new(),
+            inquiries: 0,
+        };
+        (0..3).for_each(|node| trio.nodes[node].join(IDS[node]));
+        trio.update_views();
+        (0..3).for_each(|node| trio.step(node, Naming::load));
+        trio.pass(40);
+        trio
+    }
+
+    /// Does `work` on one node and delivers all messages that follow from it.
+    fn step(&mut self, node: usize, work: impl FnOnce(&mut Naming, Millis)) {
+        let mut wire = VecDeque::new();
+        self.run(node, &mut wire, work);
+        while let Some((from, to, message)) = wire.pop_front() {
+            self.inquiries += usize::from(matches!(message, Message::Renew { inquiry: Some(_), .. }));
+            if !self.broken.contains(&(from, to)) {
+                self.run(to, &mut wire, |naming, now| naming.receive(now, IDS[from], message));
+            }
+        }
+    }
+
+    fn run(
+        &mut self,
+        node: usize,
+        wire: &mut VecDeque<(usize, usize, Message)>,
+        work: impl FnOnce(&mut Naming, Millis),
+    ) {
+        let now = if node == 0 { self.now + self.skew } else { self.now };
+        work(&mut self.nodes[node], now);
+        for effect in self.nodes[node].effects(now) {
+            match effect {
+                Effect::Publish(snapshot) => {
+                    let healthy = snapshot.instances.iter().filter(|one| one.healthy);
+                    self.lists[node].push(healthy.map(|one| (one.port, one.weight as u8)).collect());
+                }
+                Effect::Send { to, message } => wire.push_back((node, to.0 as usize - 1, *message)),
+                _ => {}
+            }
+        }
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        for _ in 0..seconds * 10 {
+            self.now = self.now + Millis(100);
+            (0..3).for_each(|node| self.step(node, Naming::tick));
+        }
+    }
+
+    /// The nodes do not notice this before [`Trio::update_views`].
+    fn cut(&mut self, one: usize, other: usize) {
+        self.broken.extend([(one, other), (other, one)]);
+    }
+
+    fn isolate_first(&mut self) {
+        self.cut(0, 1);
+        self.cut(0, 2);
+    }
+
+    fn update_views(&mut self) {
+        for node in 0..3 {
+            let others = (0..3).filter(|other| *other != node);
+            let view = View {
+                others: others.map(|other| (IDS[other], !self.broken.contains(&(node, other)))).collect(),
+            };
+            self.step(node, |naming, now| naming.set_view(now, view));
+        }
+    }
+
+    fn announce_shutdown_of_first(&mut self) {
+        self.step(0, |naming, _| naming.begin_shutdown());
+        (1..3).for_each(|node| self.step(node, |naming, now| naming.member_shuts_down(now, IDS[0])));
+    }
+
+    fn restart_first(&mut self) {
+        self.nodes[0] = Naming::default();
+        self.nodes[0].join(IDS[0]);
+        self.broken.clear();
+        self.update_views();
+        self.step(0, Naming::load);
+    }
+
+    fn register(&mut self, node: usize, client: &ClientId, list: &[(u16, u8)]) {
+        let instance =
+            |(port, weight): &(u16, u8)| Instance { weight: (*weight).into(), ..Instance::new(IP, *port) };
+        let instances = list.iter().map(instance).collect();
+        self.step(node, |naming, now| naming.batch_register(now, client, &orders(), instances).unwrap());
+    }
+
+    fn deregister(&mut self, node: usize, client: &ClientId, port: u16) {
+        self.step(node, |naming, now| naming.deregister_at(now, client, &orders(), Some((IP, port))));
+    }
+
+    fn beat(&mut self, node: usize, port: u16) {
+        let beat = Beat { ip: IP.into(), port, full: None };
+        self.step(node, |naming, now| assert!(naming.beat(now, &orders(), beat).unwrap().known));
+    }
+
+    #[track_caller]
+    fn assert_lists(&self, nodes: std::ops::Range<usize>, wanted: &[(u16, u8)]) {
+        for node in nodes {
+            assert_eq!(self.lists[node].last().cloned().unwrap_or_default(), wanted, "node {node}");
+        }
+    }
+
+    /// Asserts that no node publishes another list than `wanted` during `work`.
+    #[track_caller]
+    fn assert_unchanged(&mut self, wanted: &[(u16, u8)], work: impl FnOnce(&mut Self)) {
+        self.assert_lists(0..3, wanted);
+        let before = self.lists.each_ref().map(Vec::len);
+        work(self);
+        for (node, lists) in self.lists.iter().enumerate() {
+            assert!(lists[before[node]..].iter().all(|list| list == wanted), "node {node}: {lists:?}");
+        }
+    }
+}
+
+type Outage = fn(&mut Trio);
+
+/// Ways in which the first node loses a client, with the seconds until its copy can be removed.
+const OUTAGES: [(Outage, u64); 4] = [
+    (Trio::isolate_first, 4),
+    (Trio::restart_first, 4),
+    (Trio::announce_shutdown_of_first, 0),
+    (
+        |trio| {
+            trio.isolate_first();
+            trio.update_views();
+        },
+        0,
+    ),
+];
+
+fn after_outage(outage: Outage, list: &[(u16, u8)]) -> Trio {
+    let mut trio = Trio::new();
+    trio.skew = Millis::from_secs(1);
+    trio.register(0, &connection("a", 1), list);
+    outage(&mut trio);
+    trio.assert_lists(1..3, list);
+    trio
+}
+
+#[test]
+fn a_registration_after_a_failover_replaces_the_stale_copy() {
+    for (outage, _) in OUTAGES {
+        let mut trio = after_outage(outage, &[(80, 1)]);
+        trio.register(1, &connection("b", 2), &[(80, 2)]);
+        trio.assert_lists(1..3, &[(80, 2)]);
+        trio.pass(4);
+        trio.step(1, |naming, now| naming.disconnect(now, &connection("b", 2)));
+        trio.assert_lists(1..3, &[]);
+    }
+}
+
+#[test]
+fn a_deregistration_after_a_failover_removes_the_stale_copy() {
+    for client in [connection("a", 2), ClientId::address(IP, 80, true)] {
+        for (outage, seconds) in OUTAGES {
+            let mut trio = after_outage(outage, &[(80, 1)]);
+            trio.deregister(1, &client, 80);
+            trio.pass(seconds);
+            trio.assert_lists(1..3, &[]);
+        }
+    }
+}
+
+#[test]
+fn a_part_of_a_batch_replaces_the_whole_only_from_the_same_host() {
+    for (host, wanted) in [("a", &[(80, 2)][..]), ("b", &[(80, 2), (81, 1)])] {
+        let mut trio = after_outage(Trio::isolate_first, &[(80, 1), (81, 1)]);
+        trio.register(1, &connection(host, 2), &[(80, 2)]);
+        trio.pass(4);
+        trio.assert_lists(1..3, wanted);
+    }
+}
+
+#[test]
+fn a_live_connection_takes_precedence_over_a_newer_one_whose_member_is_down() {
+    let mut trio = Trio::new();
+    trio.register(1, &connection("a", 1), &[(80, 1)]);
+    trio.register(0, &connection("b", 2), &[(80, 2)]);
+    trio.pass(10);
+    trio.assert_lists(0..3, &[(80, 2)]);
+    trio.isolate_first();
+    trio.update_views();
+    trio.pass(9);
+    trio.assert_lists(1..3, &[(80, 1)]);
+}
+
+#[test]
+fn a_second_live_connection_keeps_its_registration() {
+    let mut trio = Trio::new();
+    trio.register(0, &connection("a", 1), &[(80, 1)]);
+    trio.register(1, &connection("a", 2), &[(80, 2)]);
+    trio.assert_lists(0..3, &[(80, 2)]);
+    trio.register(0, &connection("a", 1), &[(80, 1)]);
+    trio.assert_unchanged(&[(80, 1)], |trio| {
+        trio.pass(10);
+        trio.deregister(1, &connection("a", 2), 80);
+        trio.pass(10);
+    });
+}
+
+#[test]
+fn the_timeout_of_an_older_registration_does_not_make_it_the_newest() {
+    let mut trio = Trio::new();
+    trio.skew = Millis::from_secs(20);
+    trio.register(0, &ClientId::address(IP, 80, true), &[(80, 1)]);
+    trio.register(1, &connection("a", 1), &[(80, 2)]);
+    trio.assert_unchanged(&[(80, 2)], |trio| {
+        trio.pass(20);
+        trio.beat(2, 80);
+        trio.pass(40);
+    });
+}
+
+#[test]
+fn copies_of_a_member_that_shut_down_stay_for_the_reconnect_grace() {
+    let mut trio = after_outage(Trio::announce_shutdown_of_first, &[(80, 1)]);
+    trio.isolate_first();
+    trio.update_views();
+    trio.pass(29);
+    trio.assert_lists(1..3, &[(80, 1)]);
+    trio.pass(7);
+    trio.assert_lists(1..3, &[]);
+}
+
+#[test]
+fn a_member_that_returns_within_the_grace_gives_its_clients_a_new_one() {
+    let mut trio = after_outage(Trio::announce_shutdown_of_first, &[(80, 1)]);
+    trio.isolate_first();
+    trio.update_views();
+    trio.assert_unchanged(&[(80, 1)], |trio| {
+        trio.pass(28);
+        trio.restart_first();
+        trio.pass(29);
+    });
+    trio.pass(7);
+    trio.assert_lists(0..3, &[]);
+}
+
+#[test]
+fn connections_behind_a_broken_link_do_not_expire() {
+    let mut trio = Trio::new();
+    let list: List = (80..90).map(|port| (port, 1)).collect();
+    for (number, one) in (0..).zip(&list) {
+        trio.register(0, &connection("a", number), &[*one]);
+    }
+    // An older registration of the first instance, which must not displace the one behind the link.
+    trio.register(2, &connection("b", 0), &[(80, 2)]);
+    trio.register(0, &connection("a", 0), &[(80, 1)]);
+    trio.assert_unchanged(&list, |trio| {
+        trio.cut(0, 2);
+        trio.update_views();
+        trio.pass(400);
+    });
+}
+
+#[test]
+fn the_first_registration_of_a_member_crosses_a_broken_link() {
+    let mut trio = Trio::new();
+    trio.cut(0, 2);
+    trio.update_views();
+    trio.register(0, &connection("a", 1), &[(80, 1)]);
+    trio.pass(6);
+    trio.assert_lists(0..3, &[(80, 1)]);
+}
+
+#[test]
+fn heartbeats_count_across_a_broken_link_and_silence_still_does() {
+    let mut trio = Trio::new();
+    let list: List = (8_000..8_030).map(|port| (port, 1)).collect();
+    let judges = list.iter().filter_map(|(port, _)| owner::owner(&IDS.into(), &format!("{IP}:{port}")));
+    assert_eq!(judges.collect::<BTreeSet<_>>().len(), 3);
+    for one in &list {
+        trio.register(usize::from(one.0 % 3), &ClientId::address(IP, one.0, true), &[*one]);
+    }
+    let beat_for_a_minute = |trio: &mut Trio| {
+        for _ in 0..12 {
+            list.iter().for_each(|(port, _)| trio.beat(usize::from(port % 3), *port));
+            trio.pass(5);
+        }
+    };
+    trio.assert_unchanged(&list, |trio| {
+        beat_for_a_minute(trio);
+        assert_eq!(trio.inquiries, 0, "a healthy cluster needs none");
+        trio.cut(0, 2);
+        beat_for_a_minute(trio);
+        trio.update_views();
+        beat_for_a_minute(trio);
+        trio.pass(9);
+    });
+    // Two seconds to the timeout, and a round of digests to carry it across the link.
+    trio.pass(2 + 5);
+    trio.assert_lists(0..3, &[]);
+}
