@@ -327,6 +327,15 @@ impl Cluster {
         });
     }
 
+    /// Cuts the connections between two nodes; both still reach all others.
+    pub fn cut_link(&self, one: usize, other: usize) {
+        for (from, to, proxy) in &self.proxies {
+            if [(one, other), (other, one)].contains(&(*from, *to)) {
+                proxy.cut();
+            }
+        }
+    }
+
     /// Lets them connect again.
     pub fn heal(&self, index: usize) {
         self.of(index).for_each(Proxy::mend);

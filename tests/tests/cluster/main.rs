@@ -8,6 +8,7 @@ mod configs;
 mod corruption;
 mod durable;
 mod ephemeral;
+mod failover;
 mod identity;
 mod linear;
 mod loading;

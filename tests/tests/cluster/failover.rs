@@ -1,0 +1,166 @@
+//! Acknowledged registrations, deregistrations and heartbeats count when a member or a link fails.
+
+use muster_tests::grpc::SETUP;
+use muster_tests::seen::{all_list, all_up, ports, states};
+use muster_tests::wait::{hold, pause};
+use muster_tests::{Clock, Cluster, Grpc, Node, eventually, name, never};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Generous, and well below the 180 s after which a stale copy expires by itself.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+fn connect(node: &Node) -> Grpc {
+    Grpc::connect(node.grpc()).set_up(SETUP)
+}
+
+fn write(client: &Grpc, kind: &str, service: &str, port: u16, version: &str) {
+    let instance = json!({"ip": "127.0.0.1", "port": port, "weight": 1.0, "healthy": true, "enabled": true,
+        "ephemeral": true, "clusterName": "DEFAULT", "metadata": {"v": version}});
+    let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service, "type": kind,
+        "instance": instance});
+    client.ask("InstanceRequest", &body.to_string()).ok("InstanceResponse");
+}
+
+fn register(client: &Grpc, service: &str, port: u16, version: &str) {
+    write(client, "registerInstance", service, port, version);
+}
+
+fn deregister(client: &Grpc, service: &str, port: u16) {
+    write(client, "deregisterInstance", service, port, "");
+}
+
+fn subscribe(node: &Node, service: &str) -> Grpc {
+    let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": service,
+        "subscribe": true, "clusters": ""});
+    let client = connect(node);
+    client.ask("SubscribeServiceRequest", &body.to_string()).ok("SubscribeServiceResponse");
+    client
+}
+
+fn list(node: &Node, service: &str) -> Value {
+    node.get(format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()
+}
+
+/// Returns the metadata `v` of each host of a list.
+fn versions(list: &Value) -> Vec<&str> {
+    let hosts = list["hosts"].as_array().into_iter().flatten();
+    hosts.filter_map(|host| host["metadata"]["v"].as_str()).collect()
+}
+
+#[track_caller]
+fn wait_pushed(subscriber: &Grpc, wanted: &[&str]) {
+    subscriber.wait_for(DEADLINE, |push| {
+        push.kind == "NotifySubscriberRequest" && versions(&push.json["serviceInfo"]) == wanted
+    });
+}
+
+#[test]
+fn the_newest_of_two_connections_to_one_node_is_listed_and_pushed() {
+    let (node, service) = (Node::start(), name("orders"));
+    let (old, new) = (connect(&node), connect(&node));
+    register(&old, &service, 5, "old");
+    let subscriber = subscribe(&node, &service);
+    wait_pushed(&subscriber, &["old"]);
+    register(&new, &service, 5, "new");
+    assert_eq!(versions(&list(&node, &service)), ["new"]);
+    wait_pushed(&subscriber, &["new"]);
+}
+
+/// Returns a cluster whose first member was killed while it held a connection with an instance at port 5.
+fn after_a_crash(service: &str) -> Cluster {
+    let mut cluster = Cluster::start(3);
+    all_up(&cluster);
+    let client = connect(cluster.node(0));
+    register(&client, service, 5, "old");
+    all_list(&cluster, service, &[5], DEADLINE);
+    cluster.kill(0);
+    cluster
+}
+
+#[test]
+fn a_registration_after_a_failover_is_listed_and_pushed_by_all_members() {
+    let service = name("orders");
+    let mut cluster = after_a_crash(&service);
+    let subscriber = subscribe(cluster.node(2), &service);
+    wait_pushed(&subscriber, &["old"]);
+    let client = connect(cluster.node(1));
+    register(&client, &service, 5, "new");
+    assert_eq!(versions(&list(cluster.node(1), &service)), ["new"]);
+    wait_pushed(&subscriber, &["new"]);
+    cluster.revive(0);
+    eventually(DEADLINE, || {
+        let lists: Vec<Value> = cluster.all().map(|node| list(node, &service)).collect();
+        hold(lists.iter().all(|list| versions(list) == ["new"]), || format!("{lists:?}"))
+    });
+}
+
+#[test]
+fn a_deregistration_after_a_failover_takes_effect() {
+    let service = name("orders");
+    let cluster = after_a_crash(&service);
+    let subscriber = subscribe(cluster.node(2), &service);
+    wait_pushed(&subscriber, &["old"]);
+    deregister(&connect(cluster.node(1)), &service, 5);
+    all_list(&cluster, &service, &[], DEADLINE);
+    wait_pushed(&subscriber, &[]);
+}
+
+#[test]
+fn instances_of_a_stopped_member_stay_only_for_the_reconnect_grace() {
+    const GRACE: Duration = Duration::from_secs(5);
+    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "reconnect-grace", "5s"));
+    all_up(&cluster);
+    let (client, service) = (connect(cluster.node(0)), name("orders"));
+    register(&client, &service, 5, "old");
+    all_list(&cluster, &service, &[5], DEADLINE);
+    let clock = Clock::start();
+    cluster.stop(0);
+    eventually(DEADLINE, || {
+        let seen: Vec<_> = cluster.all().map(|node| ports(node, &service)).collect();
+        assert!(seen == [[5], [5]] || clock.elapsed() >= GRACE, "removed within the grace: {seen:?}");
+        hold(seen.iter().all(Vec::is_empty), || format!("{seen:?}"))
+    });
+}
+
+#[test]
+fn one_broken_link_makes_no_beating_instance_unhealthy() {
+    const TIMEOUT: Duration = Duration::from_secs(12);
+    let (cluster, service) = (Cluster::start(3), name("orders"));
+    all_up(&cluster);
+    // With this many, some are all but certain to be judged at the other end of the link.
+    let all: Vec<u64> = (8_000..8_024).collect();
+    let node_of = |port: u64| cluster.node(if port.is_multiple_of(2) { 0 } else { 2 });
+    let instance = |port: u64| format!("serviceName={service}&ip=127.0.0.1&port={port}");
+    let beat_and_check = || {
+        for &port in &all {
+            let reply = node_of(port).put(format!("/nacos/v1/ns/instance/beat?{}", instance(port))).value();
+            assert_eq!(reply["code"], 10_200);
+        }
+        for node in cluster.all() {
+            let list = list(node, &service);
+            let mut hosts = list["hosts"].as_array().into_iter().flatten();
+            assert!(hosts.all(|host| host["healthy"] == true), "{list}");
+        }
+        pause(Duration::from_millis(300));
+    };
+    let metadata = format!("preserved.heart.beat.timeout%3D{}", TIMEOUT.as_millis());
+    for &port in &all {
+        node_of(port).post(format!("/nacos/v1/ns/instance?{}&metadata={metadata}", instance(port))).ok();
+    }
+    eventually(DEADLINE, || {
+        beat_and_check();
+        hold(cluster.all().all(|node| ports(node, &service) == all), || "not listed everywhere".to_owned())
+    });
+    cluster.cut_link(0, 2);
+    eventually(DEADLINE, || {
+        beat_and_check();
+        let seen = [states(cluster.node(0)), states(cluster.node(2))];
+        hold(seen.iter().all(|states| states.iter().any(|state| state == "DOWN")), || format!("{seen:?}"))
+    });
+    // The ends of the link now disagree with the third member about who judges whom.
+    never(TIMEOUT + TIMEOUT / 3, || {
+        beat_and_check();
+        hold(cluster.all().all(|node| ports(node, &service) == all), || "an instance was removed".to_owned())
+    });
+}
