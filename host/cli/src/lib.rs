@@ -1,6 +1,7 @@
 //! The command line: what can be asked of `muster`, and with which exit code it answers.
 
 mod access;
+mod arguments;
 mod backup;
 mod check_config;
 mod config;

@@ -1,11 +1,12 @@
 //! `muster probe run`: one check, now, from this machine.
 
+use super::arguments::{deadline, flattened, target};
 use super::plugin::{load, pretty};
 use super::{Failure, exit, print_line, runtime};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Outcome, Target, Verdict};
 use muster_registry::secrets::Secrets;
-use muster_settings::{Settings, duration};
+use muster_settings::Settings;
 use muster_wasm::{CheckCall, CheckRun, HealthCheck, HostCall};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -41,10 +42,6 @@ pub(super) struct Run {
     json: bool,
 }
 
-pub(super) fn deadline(text: &str) -> Result<Duration, String> {
-    duration(text).filter(|time| !time.is_zero()).ok_or_else(|| "a duration such as 500ms or 3s".into())
-}
-
 pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
     let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
     let (address, port) = target(&run.target).ok_or_else(|| usage(&"--target must be HOST:PORT"))?;
@@ -67,25 +64,6 @@ pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
     })?;
     print_line(&if run.json { pretty(&as_json(&ended)) } else { as_text(&ended) });
     ended.result.map(|verdict| code(verdict.outcome)).map_err(|error| Failure::new(exit::FAILED, error))
-}
-
-pub(super) fn target(text: &str) -> Option<(String, u16)> {
-    let (address, port) = text.rsplit_once(':')?;
-    let address = address.trim_start_matches('[').trim_end_matches(']');
-    let port = port.parse().ok().filter(|port| *port > 0)?;
-    (!address.is_empty()).then(|| (address.to_owned(), port))
-}
-
-/// The settings as plugins get them: numbers and truth values in their JSON form, nested JSON as compact text.
-pub(super) fn flattened(text: &str) -> Result<plugin::Settings, String> {
-    let value: Value =
-        serde_json::from_str(text).map_err(|error| format!("--settings is not JSON: {error}"))?;
-    let Value::Object(object) = value else { return Err("--settings must be a JSON object".into()) };
-    let flat = |value: Value| match value {
-        Value::String(text) => text,
-        other => other.to_string(),
-    };
-    Ok(object.into_iter().filter(|(key, _)| key != "type").map(|(key, value)| (key, flat(value))).collect())
 }
 
 async fn accepted(check: &HealthCheck, told: &plugin::Settings) -> Result<(), Failure> {
@@ -182,27 +160,4 @@ fn as_json(run: &CheckRun) -> Value {
         }
     }
     value
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn targets_have_a_host_and_a_port() {
-        assert_eq!(target("10.0.0.1:3306"), Some(("10.0.0.1".into(), 3306)));
-        assert_eq!(target("[::1]:80"), Some(("::1".into(), 80)));
-        assert_eq!(target("db.example:80"), Some(("db.example".into(), 80)));
-        for bad in ["10.0.0.1", ":80", "a:0", "a:x", ""] {
-            assert_eq!(target(bad), None, "{bad}");
-        }
-    }
-
-    #[test]
-    fn settings_are_flattened_as_the_api_does() {
-        let flat = flattened(r#"{"type":"X","a":"b","n":1,"t":true,"o":{"k":[1]}}"#).unwrap();
-        let pairs: Vec<_> = flat.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        assert_eq!(pairs, ["a=b", "n=1", r#"o={"k":[1]}"#, "t=true"]);
-        assert!(flattened("[]").is_err() && flattened("{").is_err());
-    }
 }

@@ -6,8 +6,8 @@ mod subscriber;
 
 use super::node_api::Server;
 use super::plugin::pretty;
-use super::probe::target;
 use super::{Failure, exit, print_line, runtime};
+use crate::arguments::target;
 use http::Method;
 use hyper::body::Bytes;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC};

@@ -1,8 +1,8 @@
 //! What a plugin is asked from the command line, and how the way it went is shown.
 
 use super::{Failure, failed, load_granted, usage};
+use crate::arguments::{deadline, flattened, target};
 use crate::exit;
-use crate::probe::{deadline, flattened, target};
 use muster_core::ServiceKey;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingProblem, Target};

@@ -4,7 +4,7 @@ use super::ask::{Loaded, checked, selected, this_node};
 use super::check::{MARKER, brief_target};
 use super::list::List;
 use super::{Failure, failed, load_one, pretty};
-use crate::probe::flattened;
+use crate::arguments::flattened;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::{PluginKind, Settings};
 use muster_wasm::{CheckCall, HostOptions, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost};

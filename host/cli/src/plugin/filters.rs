@@ -1,10 +1,10 @@
 //! `muster plugin bind|unbind|filters`: which push filters narrow which lists, on all members.
 
 use super::super::node_api::Server;
-use super::super::probe::deadline;
 use super::super::{Failure, exit, print_line, runtime};
 use super::versions::{PATH, encode};
 use super::{failed, pretty};
+use crate::arguments::deadline;
 use http::Method;
 use hyper::body::Bytes;
 use serde_json::Value;

@@ -9,7 +9,7 @@ mod settings;
 
 use super::ask::Loaded;
 use super::{Failure, pretty};
-use crate::probe::flattened;
+use crate::arguments::flattened;
 use crate::{exit, print_line, runtime};
 use muster_core::plugin::PluginKind;
 use serde_json::{Value, json};
