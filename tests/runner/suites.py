@@ -106,7 +106,7 @@ EXTENDED = [
         "spring",
         "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
         tools=("spring-cloud",),
-        tests=("spring_cloud::*",),
+        tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", tools=("dubbo",), tests=("dubbo::*",)),
     Suite("languages", "plugins in Rust, C, Go, JavaScript and Python", tools=("toolchains",), tests=("probes::*",)),
