@@ -3,6 +3,7 @@
 
 use http::{Method, Uri};
 use muster_access::files;
+use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, variable};
 use muster_base::text::unmarked;
@@ -11,10 +12,9 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use tempfile::NamedTempFile;
 
 /// Where a node says which file that is.
 pub(super) const FILE: &str = "/v3/admin/muster/access/file";
@@ -107,9 +107,7 @@ impl Logins {
         let path = Self::path()?;
         let folder = path.parent().unwrap_or(Path::new("."));
         std::fs::create_dir_all(folder)?;
-        let mut file = NamedTempFile::new_in(folder)?;
-        file.write_all(&serde_json::to_vec_pretty(self)?)?;
-        file.persist(&path)?;
+        atomic_file::write(&path, &serde_json::to_vec_pretty(self)?, PRIVATE, Fsync::Never)?;
         Ok(path)
     }
 }

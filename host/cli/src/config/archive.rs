@@ -2,11 +2,12 @@
 
 use super::{PATH, Place, encoded, namespace, read_bytes};
 use crate::{eprint_line, print_line};
+use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
 use muster_config::transfer::Policy;
 use serde_json::Value;
 use std::io::{BufReader, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// What is exported.
 #[derive(Debug, clap::Args)]
@@ -45,9 +46,8 @@ pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<()
     let group = place.group.as_deref().unwrap_or_default();
     let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &place.namespace)];
     let path = format!("{PATH}/config/export?{}", encoded(fields));
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let failed = |error: std::io::Error| format!("{}: {error}", file.display());
-    let mut new = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
+    let mut new = AtomicFile::create(&file, PRIVATE).map_err(failed)?;
     let mut take = |piece: &[u8]| new.write_all(piece).map_err(|error| error.to_string());
     place.server.stream(&path, &mut take).await?;
     let count = archive::count(BufReader::new(new.as_file()))
@@ -59,9 +59,8 @@ pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<()
             _ => format!("no configuration in namespace {id} matches. Nothing was exported"),
         });
     }
-    new.as_file().sync_all().map_err(failed)?;
     let bytes = new.as_file().metadata().map_err(failed)?.len();
-    new.persist(&file).map_err(|error| failed(error.error))?;
+    new.commit(Fsync::File).map_err(failed)?;
     let plural = if count == 1 { "" } else { "s" };
     print_line(&format!("{}: {count} configuration{plural}, {bytes} bytes", file.display()));
     Ok(())

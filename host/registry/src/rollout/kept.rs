@@ -7,13 +7,14 @@ use super::files::Files;
 use super::package::{Package, sha256};
 use crate::plugins::{Identity, KeptError};
 use bytes::Bytes;
+use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::Digests;
 use muster_trust::{self as trust, Statement};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The folder in the data directory.
@@ -239,13 +240,7 @@ impl Kept {
     fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), KeptError> {
         let failed = |source| KeptError::File { path: path.to_owned(), source };
         fs::create_dir_all(&self.folder).map_err(failed)?;
-        let part = path.with_extension("part");
-        let mut file = File::create(&part).map_err(failed)?;
-        file.write_all(bytes).and_then(|()| file.sync_all()).map_err(failed)?;
-        drop(file);
-        fs::rename(&part, path).map_err(failed)?;
-        // The name is durable with its folder.
-        File::open(&self.folder).and_then(|folder| folder.sync_all()).map_err(failed)
+        atomic_file::write(path, bytes, DEFAULT_MODE, Fsync::FileAndDirectory).map_err(failed)
     }
 
     /// What cannot be removed stays and does no harm.

@@ -87,5 +87,5 @@ pub(super) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result
 
 /// In lower-case hex.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }

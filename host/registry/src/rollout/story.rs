@@ -8,6 +8,7 @@ use super::plugin::Bond;
 use super::task::Task;
 use super::view::Failed;
 use crate::plugins::Identity;
+use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::Millis;
 use muster_core::audit::By;
 use muster_core::plugin::PluginKind;
@@ -333,10 +334,8 @@ impl Diary {
         if self.chapters.is_empty() {
             return;
         }
-        let part = self.path.with_extension("part");
         let text = serde_json::to_vec(&self.chapters).map_err(io::Error::from);
-        let written =
-            text.and_then(|text| fs::write(&part, text)).and_then(|()| fs::rename(&part, &self.path));
+        let written = text.and_then(|text| atomic_file::write(&self.path, &text, DEFAULT_MODE, Fsync::Never));
         if let Err(error) = written {
             tracing::warn!(path = %self.path.display(), %error, "what became of versions is not kept");
         }
