@@ -22,9 +22,7 @@ def drill_table() -> None:
 
 def short_benchmarks() -> None:
     run("cargo", "build", "--quiet", "--locked", "--workspace", "--bin", "muster-bench")
-    # Otherwise each node would compile the bundled plugins again.
-    cache = {"MUSTER_PLUGINS__CACHE_DIR": str(TARGET / "tmp" / "muster" / "plugin-cache")}
-    run(MUSTER.with_name("muster-bench"), "--quick", "--muster", MUSTER, env=cache)
+    run(MUSTER.with_name("muster-bench"), "--quick", "--muster", MUSTER)
 
 
 def rolling_upgrade() -> None:

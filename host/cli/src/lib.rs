@@ -41,7 +41,7 @@ pub mod exit {
 const EXIT_CODES: &str = "\
 Exit codes:
   0    all went well; probe run: passed or warning
-  1    something went wrong while it ran; status, raft doctor: there are findings
+  1    something went wrong while it ran; status, raft doctor: there are findings; explain: a member did not answer
   2    the command line or the settings are wrong; raft, restore: the data directory cannot be used, or a node runs on it
   3    probe run: failed or failed-now
   4    probe run: inconclusive
