@@ -129,12 +129,12 @@ impl Engine {
         }
     }
 
-    /// Takes no more writes, finishes those that wait, and ends Raft. A second call does nothing.
-    pub(crate) async fn stop(&self, within: Duration) -> Stopped {
+    /// Takes no more writes, gives pending ones `drain` to finish, and ends Raft `within` that time. A second call does nothing.
+    pub(crate) async fn stop(&self, drain: Duration, within: Duration) -> Stopped {
         let Some(running) = self.running().take() else { return Stopped { drained: true, ended: true } };
         let Running { queue, mut proposer, elections, mut applying } = running;
         drop(queue);
-        let drained = timeout(within, &mut proposer).await.is_ok();
+        let drained = timeout(drain, &mut proposer).await.is_ok();
         proposer.abort();
         elections.abort();
         let stopped = timeout(within, self.raft.shutdown()).await.is_ok();

@@ -295,9 +295,9 @@ impl Store {
             let engine = self.0.engine.load_full();
             // Without a majority nothing that waits will be written: nobody waits for that.
             let led = !conduct::deserted(&engine.metrics.borrow());
-            let stopped = engine.stop(if led { after } else { after.min(RETRY) }).await;
+            let stopped = engine.stop(if led { after } else { after.min(RETRY) }, after).await;
             let closed = blocking(&self.0.parts.db, |db| db.close()).await;
-            if !stopped.drained || !stopped.ended {
+            if (led && !stopped.drained) || !stopped.ended {
                 return Err(ShutdownError::Timeout { after });
             }
             closed.map_err(|error| ShutdownError::Storage { message: error.to_string() })

@@ -46,7 +46,7 @@ impl Store {
         let Some(Corruption { what, remedy }) = self.corruption() else { return false };
         tracing::error!(what, remedy, "corruption found; this node no longer serves durable data");
         self.0.fault.store(Some(Arc::new(what)));
-        self.0.engine.load_full().stop(STOP_TIMEOUT).await;
+        self.0.engine.load_full().stop(STOP_TIMEOUT, STOP_TIMEOUT).await;
         true
     }
 }

@@ -74,7 +74,7 @@ pub(crate) async fn supervise(shared: Weak<Shared>) {
 
 /// Answers why there is no use in trying on.
 async fn open_again(shared: &Arc<Shared>) -> Result<(), String> {
-    if !shared.engine.load().stop(END_MOST).await.ended {
+    if !shared.engine.load().stop(END_MOST, END_MOST).await.ended {
         return Err("a task of it does not end".into());
     }
     let mut pause = AGAIN.0;
