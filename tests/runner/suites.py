@@ -142,6 +142,7 @@ DEFAULT_THREADS = 2
 # Tests that keep a core busy run after the others of their program, so that they do not delay timers that those observe.
 CPU_HEAVY = (
     "clients::drills::*",
+    "cluster::snapshots::*",
     "conformance::*::whoever_guesses_has_to_wait",
     "conformance::*::*ten_mebibytes_fit*",
     "conformance::*::a_service_that_breaks_both_versions*",

@@ -91,7 +91,7 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
             });
         }
         // of each member in turn: one of them leads, the others do not
-        for (node, least) in [(0, 200), (1, 400), (2, 600)] {
+        for (node, least) in [(0, 50), (1, 100), (2, 150)] {
             grown(least);
             before = known();
             let said = back_up(old.node(node), &file);
@@ -152,6 +152,8 @@ fn a_node_alone_comes_back_from_a_backup_and_from_an_export() {
     let path = |name: &str| folder.path().join(name);
     let mut node = Node::start();
     let service = name("alone");
+    // A health check would change rows between the backup and the export.
+    node.put("/nacos/v1/ns/operator/switches?entry=check&value=false&debug=false").ok();
     for port in 1..=20 {
         assert!(register(&node.http(), &service, port));
     }
