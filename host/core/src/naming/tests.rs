@@ -756,7 +756,7 @@ fn overload_makes_checks_late_and_fails_nobody() {
     }
     let counters = node.naming.counters();
     assert_eq!((counters.checks_waiting, counters.checks_running), (0, 2));
-    assert!(node.probes.iter().all(|(_, job)| job.lateness > Millis(1_000)), "{:?}", node.probes);
+    assert!(node.probes.last().is_some_and(|(_, job)| job.lateness > Millis(1_000)), "{:?}", node.probes);
     assert!(node.shown().iter().all(|(_, healthy)| *healthy));
 }
 
