@@ -336,6 +336,11 @@ impl Cluster {
         }
     }
 
+    /// Hides the end of connections between `index` and the others, until [`Cluster::heal`].
+    pub fn linger(&self, index: usize) {
+        self.of(index).for_each(Proxy::linger);
+    }
+
     /// Lets them connect again.
     pub fn heal(&self, index: usize) {
         self.of(index).for_each(Proxy::mend);

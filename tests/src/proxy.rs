@@ -18,6 +18,7 @@ const MEMBER_OFFSETS: &[u16] = &[1_001];
 struct State {
     closed: AtomicBool,
     silent: AtomicBool,
+    lingers: AtomicBool,
     ended: AtomicBool,
     /// bytes a second of each connection and direction; 0 for any
     rate: AtomicU64,
@@ -84,8 +85,14 @@ impl Proxy {
         self.state.rate.store(bytes.unwrap_or(0), Ordering::SeqCst);
     }
 
+    /// Keeps passing data on, but not the end of a connection, until [`Proxy::mend`].
+    pub fn linger(&self) {
+        self.state.lingers.store(true, Ordering::SeqCst);
+    }
+
     /// Lets connections, and what was held back, through again.
     pub fn mend(&self) {
+        self.state.lingers.store(false, Ordering::SeqCst);
         self.state.silent.store(false, Ordering::SeqCst);
         self.state.closed.store(false, Ordering::SeqCst);
     }
@@ -153,6 +160,10 @@ fn copy(mut from: TcpStream, mut to: TcpStream, state: &State) {
         if rate > 0 {
             pause(Duration::from_secs_f64(n as f64 / rate as f64));
         }
+    }
+    // What an end sent before it died is still on its way in the other direction.
+    while state.lingers.load(Ordering::SeqCst) {
+        pause(Duration::from_millis(10));
     }
     // half-closed connections are of no use to the protocols here
     let _ = from.shutdown(Shutdown::Both);

@@ -13,7 +13,7 @@ const SOON: Duration = Duration::from_secs(30);
 
 fn publish(node: &Node, id: &str, text: &str) -> u16 {
     let body = format!("dataId={id}&group=G&content={}", encode(text));
-    node.http().send(&Request::new("POST", V1).form(body)).status
+    node.http().send(&Request::new("POST", V1).form(body).held()).status
 }
 
 fn get(node: &Node, id: &str) -> String {

@@ -3,29 +3,42 @@
 use muster_tests::seen::{ELECTION, leader};
 use muster_tests::wait::hold;
 use muster_tests::{Cluster, Request, eventually};
+use std::thread;
 
+const CONFIGS: &str = "/nacos/v1/cs/configs";
 /// Bytes a second of a line on which a backlog takes seconds to arrive.
-const SLOW: u64 = 16 << 10;
+const SLOW: u64 = 8 << 10;
 
 #[test]
 fn bytes_that_a_killed_member_had_sent_do_not_lock_it_out() {
     let mut cluster = Cluster::start(3);
-    let killed = leader(&cluster, 3);
+    let leads = leader(&cluster, 3);
+    let killed = (leads + 1) % 3;
 
-    // Ephemeral registrations are sent to the other members at once, and wait on the slow line.
+    // Each write is forwarded to the leader as a message of its own, and waits on the slow line.
     cluster.throttle(killed, Some(SLOW));
-    let metadata = format!("k%3D{}", "x".repeat(900));
-    for port in 1..=120 {
-        let form = format!("serviceName=web&ip=127.0.0.1&port={port}&metadata={metadata}");
-        cluster.node(killed).send(&Request::new("POST", "/nacos/v1/ns/instance").form(form)).is(200, "ok");
-    }
-    cluster.kill(killed);
+    cluster.linger(killed);
+    let http = cluster.node(killed).http();
+    thread::scope(|scope| {
+        for number in 0..100 {
+            let form = format!("dataId=late-{number}&group=G&content={}", "x".repeat(2_000));
+            // The member is killed before it answers most of them.
+            scope.spawn(move || http.try_send(&Request::new("POST", CONFIGS).form(form).held()));
+        }
+        eventually(ELECTION, || {
+            let listed =
+                cluster.node(leads).get(format!("{CONFIGS}?search=blur&dataId=&group=G&pageNo=1&pageSize=1"));
+            hold(listed.value()["totalCount"].as_u64() >= Some(10), || listed.body.clone())
+        });
+        cluster.kill(killed);
+    });
     cluster.revive(killed);
     cluster.throttle(killed, None);
+    cluster.heal(killed);
 
     let node = cluster.node(killed);
     eventually(ELECTION, || {
-        let reply = node.post("/nacos/v1/cs/configs?dataId=app&group=G&content=text");
+        let reply = node.post(format!("{CONFIGS}?dataId=app&group=G&content=text"));
         hold(reply.status == 200, || reply.body.clone())
     });
     assert!(!node.log().contains("takes no part in its group"), "{}", node.log());

@@ -38,13 +38,12 @@ fn is_asked_by_both(node: &Node) {
     });
 }
 
-/// The clients know two addresses: that of the member, and a proxy before another one. The proxy is cut at first, so that they
+/// The clients know two addresses: that of the member, and a proxy before another one. The proxy is cut before the disk is replaced, so that they
 /// all depend on the member from its first moment.
 #[track_caller]
 fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
     let mut cluster = Cluster::start(3);
     let (id, other) = (name("app"), Proxy::before(cluster.node(0).port()));
-    other.cut();
     publish(cluster.node(2), &id, "zero");
     let clients = Client::of_cluster(sdks, &[cluster.node(2).port(), other.port()]);
     for client in &clients {
@@ -53,6 +52,7 @@ fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
             client.attempt("listen", what.clone()).ok_or("it does not listen".to_owned())
         });
     }
+    other.cut();
     publish(cluster.node(2), &id, "one");
     all_hear(&clients, &id, "one");
 
