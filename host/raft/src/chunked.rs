@@ -12,7 +12,7 @@ pub(crate) fn joined_row(rows: &LatestRows<'_>, key: &RowKey) -> Result<Option<R
     let Some(Row::Chunked(chunks)) = row else { return Ok(row) };
     match chunks.join(|chunk| Rows::get(rows, chunk))? {
         Some(text) => Ok(Some(Row::Text(text))),
-        None => Err(TxnError::undecodable(format!("row {key:?}"), "a chunk of its content is missing")),
+        None => Err(TxnError::Corrupt(format!("row {key:?} lacks a chunk of its content"))),
     }
 }
 

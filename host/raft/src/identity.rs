@@ -345,6 +345,15 @@ impl Identity {
         }
     }
 
+    /// Returns why `claim` is refused by what is known already, without asking or writing anything.
+    pub(crate) fn known_refusal(&self, claim: &Claim) -> Option<Refusal> {
+        match judge(self.seen().get(&claim.node).map(|seen| &seen.record), claim, None) {
+            Verdict::Outdated => Some(Refusal::Outdated),
+            Verdict::Copy => Some(Refusal::Taken),
+            Verdict::Known | Verdict::New => None,
+        }
+    }
+
     /// One more connection to a member whose life is known.
     fn present(&self, claim: &Claim) -> Presence {
         let mut seen = self.seen();
@@ -553,6 +562,10 @@ mod tests {
         drop(presence);
         let restarted = Identity::begin(db, 9).await.unwrap();
         assert!(is_taken(meet(&restarted, &copy, false).await));
+        assert_eq!(
+            (restarted.known_refusal(&copy), restarted.known_refusal(&original)),
+            (Some(Refusal::Taken), None)
+        );
         meet(&restarted, &claim(8, &[5], 7), false).await.expect("the next start of the original");
     }
 

@@ -45,7 +45,10 @@ impl Store {
         Box::pin(async move {
             if self.ensure_intact().is_err() {
                 // It cannot note the claim, and takes no part in Raft. The link still carries its status and ephemeral instances.
-                return Ok(Presence::default());
+                // Accepting the link withdraws an earlier refusal, so what is known in memory still counts.
+                let refusal = self.0.parts.identity.known_refusal(claim);
+                return refusal
+                    .map_or(Ok(Presence::default()), |refusal| Err(Unrecognised::Refused(refusal)));
             }
             let (members, replicated) = {
                 let engine = self.0.engine.load();
