@@ -149,6 +149,7 @@ CPU_HEAVY = (
     "conformance::*::a_subscriber_that_does_not_read*",
     "conformance::*::many_broken_requests_*",
     "conformance::config_long::*",
+    "conformance::config_disk::*",
 )
 HEAVY_THREADS = 2
 
