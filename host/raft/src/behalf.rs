@@ -1,16 +1,17 @@
 //! On whose behalf something is written: the front end says it once for a request, and every command that is proposed while it is
 //! answered has an entry in the record of changes.
 
-use crate::db::{blocking, decode};
+use crate::db::blocking;
 use crate::error::ProposeError;
 use crate::read::GetError;
+use crate::rows::change_of;
 use crate::store::Store;
-use crate::tables::{ROWS, parse_row_key, recorded_before};
+use crate::tables::{ROWS, recorded_before};
 use crate::types::EncodedCommand;
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
 use muster_core::audit::{Altered, Book, By, CHECKS, Entry};
-use muster_core::persist::{Command, Recorded, Row, RowKey, describe};
+use muster_core::persist::{Change, Command, Recorded, Row, RowKey, describe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -143,12 +144,10 @@ impl Store {
                     let mut found = Vec::new();
                     for entry in rows.range::<&[u8]>(range)?.rev().take(take) {
                         let (key, value) = entry?;
-                        let Some(RowKey::Audit(number) | RowKey::Turn(number)) = parse_row_key(key.value())
-                        else {
-                            continue;
-                        };
-                        let row = decode(value.value(), || format!("entry {number} of the record"))?;
-                        if let Row::Audit(entry) = row {
+                        let Change { key, row } = change_of(key.value(), value.value())?;
+                        if let (RowKey::Audit(number) | RowKey::Turn(number), Some(Row::Audit(entry))) =
+                            (key, row)
+                        {
                             found.push((number, *entry));
                         }
                     }
