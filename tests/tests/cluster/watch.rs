@@ -47,7 +47,7 @@ fn a_member_that_dies_is_seen_at_a_glance_and_does_not_fill_the_log() {
 
     cluster.kill(gone);
     let said = wait_said(cluster.node(leads), 1, &["Not well:", " is DOWN: it is not reached"]);
-    assert!(!said.contains("cannot be registered"), "two of three can write: {said}");
+    assert!(!said.contains("nothing durable can be written"), "two of three can write: {said}");
     let node = cluster.node(leads);
     eventually(SOON, || {
         let now = node.metric("muster_log_held_lines_total") - held;
@@ -58,7 +58,7 @@ fn a_member_that_dies_is_seen_at_a_glance_and_does_not_fill_the_log() {
     assert!((node.metric("muster_writes_possible") - 1.0).abs() < 0.1);
 
     cluster.kill(left);
-    wait_said(cluster.node(leads), 1, &["cannot be registered"]);
+    wait_said(cluster.node(leads), 1, &["nothing durable can be written"]);
     assert!(cluster.node(leads).metric("muster_writes_possible") < 0.1);
     for _ in 0..10 {
         let (_, said) = status(cluster.node(leads));
