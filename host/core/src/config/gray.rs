@@ -2,9 +2,9 @@
 
 use super::{Config, Version};
 use arcstr::ArcStr;
+use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 /// The name of the version for listed addresses.
 pub const BETA: &str = "beta";

@@ -2,7 +2,7 @@
 
 use super::gray::parse_ip;
 use super::{Given, GrayRule, LONGEST_GRAY_TAG, LONGEST_TAG, LONGEST_TEXT, MOST_TAGS};
-use std::net::Ipv4Addr;
+use core::net::Ipv4Addr;
 
 /// Longest list of labels of a gray version, with its commas, UTF-16 units.
 const LONGEST_LABELS: usize = 512;
