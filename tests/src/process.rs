@@ -325,7 +325,9 @@ mod tests {
             }
         }
         starters.sort();
-        let known = ["bench/src/node.rs", "src/node.rs", "tests/cli/ship.rs"]; // the last starts a registry of plugins
+        // `ship.rs` starts a registry of plugins.
+        let known =
+            ["bench/src/node.rs", "src/node.rs", "tests/cli/ship.rs", "tests/cluster/plugin_restarts.rs"];
         assert_eq!(starters, known.map(|name| (name.to_owned(), true)));
     }
 }
