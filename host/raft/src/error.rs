@@ -1,6 +1,6 @@
 //! Why a store cannot be opened, why a write was not taken, and why a node is finished.
 
-use crate::tables::FORMAT;
+use crate::schema::tables::FORMAT;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::io;

@@ -1,33 +1,37 @@
 //! The handle: opening, writing, asking how it is, closing.
 
-mod abandoned;
+mod abandoned_uploads;
 mod admission;
+pub(crate) mod audit;
 mod cleanup;
 mod corruption;
-mod loaded;
-mod standing;
+mod load_state;
+pub(crate) mod members;
+mod participation;
+pub(crate) mod peer_requests;
+pub(crate) mod read;
 mod status;
 mod supervisor;
 
 pub use corruption::Corruption;
-pub use loaded::NotLoaded;
-pub use standing::Standing;
+pub use load_state::NotLoaded;
+pub use participation::Standing;
 pub use status::{MeasureError, Progress, RaftStatus, Role};
 
-use crate::conduct::{self, Conduct};
-use crate::db::{Db, blocking};
-use crate::engine::{Engine, Parts};
+use crate::consensus::engine::{Engine, Parts};
+use crate::consensus::member_state::{self, Conduct};
+use crate::consensus::network::{Network, Transport, Written};
+use crate::consensus::options::RaftOptions;
+use crate::consensus::proposer::Proposal;
 use crate::error::{Failure, OpenError, ProposeError, ShutdownError, SnapshotError};
-use crate::feed::{Feed, Publisher};
-use crate::group::{Belonging, Group};
-use crate::identity::Identity;
-use crate::initial::InitialRows;
-use crate::install_space::InstallSpace;
-use crate::network::{Network, Transport, Written};
-use crate::options::RaftOptions;
-use crate::proposer::Proposal;
-use crate::recover::{applied_index, close_gap, recover, step_down};
-use crate::rows;
+use crate::membership::group::{Belonging, Group};
+use crate::membership::identity::Identity;
+use crate::space::snapshot_space::InstallSpace;
+use crate::state::change_feed::{Feed, Publisher};
+use crate::state::initial_rows::InitialRows;
+use crate::state::recovery::{applied_index, close_gap, recover, step_down};
+use crate::storage::db::{Db, blocking};
+use crate::storage::rows;
 use crate::types::{EncodedCommand, Metrics, Node, State};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use futures_util::future::BoxFuture;
@@ -150,7 +154,7 @@ impl Store {
             let keepers = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
                 tokio::spawn(supervisor::keep(Arc::downgrade(&store.0))),
-                tokio::spawn(abandoned::collect(Arc::downgrade(&store.0))),
+                tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
             ];
             *store.keepers() = keepers;
@@ -294,7 +298,7 @@ impl Store {
             }
             let engine = self.0.engine.load_full();
             // Without a majority nothing that waits will be written: nobody waits for that.
-            let led = !conduct::deserted(&engine.metrics.borrow());
+            let led = !member_state::deserted(&engine.metrics.borrow());
             let stopped = engine.stop(if led { after } else { after.min(RETRY) }, after).await;
             let closed = blocking(&self.0.parts.db, |db| db.close()).await;
             if (led && !stopped.drained) || !stopped.ended {
@@ -316,7 +320,7 @@ impl Store {
         self.all_know(command.level(), patience).await?;
         let _reservation = self.admit_write(&command).await?;
         let engine = self.0.engine.load_full();
-        if conduct::deserted(&engine.metrics.borrow()) {
+        if member_state::deserted(&engine.metrics.borrow()) {
             return Err(ProposeError::NoLeader);
         }
         let queue = engine.queue().ok_or(ProposeError::ShuttingDown)?;

@@ -283,13 +283,13 @@ fn setting(before: Option<&SettingSpec>, spec: &SettingSpec, grants: &Grants) ->
     None
 }
 
-/// Interfaces that every plugin gets, and that lead nowhere (`host/wasm/src/grants.rs`).
+/// Interfaces that every plugin gets, and that lead nowhere (`host/wasm/src/sandbox/linker.rs`).
 fn is_inert(import: &str) -> bool {
     matches!(import, "muster:plugin/types" | "muster:plugin/host" | "muster:plugin/candidates")
         || (import.starts_with("wasi:") && !import.starts_with("wasi:sockets/"))
 }
 
-/// Whether the grants of a manifest let it import this (`host/wasm/src/grants.rs`).
+/// Whether the grants of a manifest let it import this (`host/wasm/src/sandbox/linker.rs`).
 fn is_granted(manifest: &Manifest, import: &str) -> bool {
     let grants = &manifest.grants;
     match (import, manifest.plugin.kind) {

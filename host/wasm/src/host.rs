@@ -1,21 +1,19 @@
 //! The plugin host: the guests' runtime, loading and listing.
 
-use crate::{
-    bounds::Bounds,
-    cache::Cache,
-    engine::{self, Ticker},
-    error::{HostError, LoadError},
-    health_check::HealthCheck,
-    loader,
-    manifest::Manifest,
-    member_lookup::MemberLookup,
-    network::{HostRule, Operator},
-    plugin::{Core, IdleRoom, Plugin},
-    push_filter::PushFilter,
-    registry::{HostInner, Of, PluginInfo, Registry, each, infos, names, slot},
-    version::PluginVersion,
-    world::World,
-};
+use crate::error::{HostError, LoadError};
+use crate::kinds::health_check::HealthCheck;
+use crate::kinds::member_lookup::MemberLookup;
+use crate::kinds::push_filter::PushFilter;
+use crate::net::egress::{HostRule, Operator};
+use crate::policy::manifest::Manifest;
+use crate::policy::operator_limits::Bounds;
+use crate::runtime::code_cache::Cache;
+use crate::runtime::engine::{self, Ticker};
+use crate::runtime::loader;
+use crate::runtime::plugin::{Core, IdleRoom, Plugin};
+use crate::runtime::registry::{HostInner, Of, PluginInfo, Registry, each, infos, names, slot};
+use crate::sandbox::world::World;
+use crate::version::PluginVersion;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;

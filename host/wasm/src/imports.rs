@@ -1,13 +1,13 @@
 //! What the host does for a guest: one file per interface of the WIT package.
 
-pub(crate) mod ahead;
 pub(crate) mod candidates;
 pub(crate) mod dial;
 pub(crate) mod fetch;
 pub(crate) mod files;
+pub(crate) mod first_step;
 pub(crate) mod host;
 pub(crate) mod names;
 pub(crate) mod question;
 pub(crate) mod tls;
 
-impl crate::bindings::since_v0_1_4::types::Host for crate::state::GuestState {}
+impl crate::bindings::since_v0_1_4::types::Host for crate::sandbox::guest_state::GuestState {}

@@ -1,17 +1,14 @@
 //! One version of a plugin by itself: it can be asked before it is the one that everybody calls, and after.
 
-use crate::{
-    error::PluginError,
-    health_check::HealthCheck,
-    manifest::Manifest,
-    member_lookup,
-    plugin::Plugin,
-    push_filter,
-    questions::FilterCall,
-    registry::{self, HostInner, Of, PluginInfo},
-    validate,
-    world::{CheckWorld, FilterWorld, LookupWorld},
-};
+use crate::error::PluginError;
+use crate::input::requests::FilterCall;
+use crate::kinds::health_check::HealthCheck;
+use crate::kinds::{member_lookup, push_filter};
+use crate::policy::manifest::Manifest;
+use crate::runtime::plugin::Plugin;
+use crate::runtime::registry::{self, HostInner, Of, PluginInfo};
+use crate::runtime::validation;
+use crate::sandbox::world::{CheckWorld, FilterWorld, LookupWorld};
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, LookupAnswer, Selection, SettingProblem, Settings};
 use std::sync::Arc;
@@ -94,7 +91,7 @@ impl PluginVersion {
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingProblem>, PluginError>> {
         Box::pin(async move {
-            each!(&self.plugin, plugin => validate::validate(&self.host, Arc::clone(plugin), settings).await)
+            each!(&self.plugin, plugin => validation::validate(&self.host, Arc::clone(plugin), settings).await)
         })
     }
 

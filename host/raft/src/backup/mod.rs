@@ -22,16 +22,16 @@
 //! What is unknown is refused: a newer format, a kind, a field. A field that a later release adds to a row would be lost
 //! without a word otherwise.
 
-mod check;
-mod lines;
+mod create;
 mod reader;
-mod take;
+mod row_format;
+mod verify;
 mod writer;
 
-pub use check::{Follower, Proof, ReadError};
-pub(crate) use lines::line_of;
+pub use create::{BackUpError, Moment};
 pub use reader::{Item, Reader};
-pub use take::{BackUpError, Moment};
+pub(crate) use row_format::line_of;
+pub use verify::{Follower, Proof, ReadError};
 pub use writer::{Writer, Written};
 
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Reads the rows of a backup or of an export, one at a time.
 
-use super::check::{Check, Is, LONGEST, too_long};
-use super::lines::row_of;
+use super::row_format::row_of;
+use super::verify::{Check, Is, LONGEST, too_long};
 use super::{FILE, Head, Piece, ReadError};
 use muster_core::persist::Change;
 use std::io::{BufRead, Read};

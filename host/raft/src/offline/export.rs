@@ -2,10 +2,10 @@
 
 use super::look_into;
 use crate::backup::line_of;
-use crate::chunked::each_joined;
 use crate::error::OpenError;
-use crate::log_store::log_state;
-use crate::recover::{applied_index, catch_up};
+use crate::state::recovery::{applied_index, catch_up};
+use crate::storage::chunked_content::each_joined;
+use crate::storage::log_store::log_state;
 use muster_core::persist::Change;
 use std::io::{self, Write};
 use std::path::Path;

@@ -6,24 +6,24 @@
 //!
 //! These functions wait for the disk: they are for a command line, not for a node.
 
-mod examine;
 mod export;
-mod facts;
+mod inspect;
 mod recover;
+mod report;
 mod restore;
 mod set_aside;
 
 pub use crate::error::remedy;
-pub use examine::examine;
 pub use export::{ExportError, Exported, export};
-pub use facts::{Examination, Facts, Finding, Kind};
+pub use inspect::examine;
 pub use recover::{RecoverError, Recovered, recover};
+pub use report::{Examination, Facts, Finding, Kind};
 pub use restore::{RestoreError, Restored, Watch, restore};
 pub use set_aside::set_aside;
 
-use crate::db::Db;
 use crate::error::{OpenError, guarded};
-use crate::file::Overlay;
+use crate::storage::db::Db;
+use crate::storage::file::Overlay;
 use std::path::Path;
 
 /// Opens the file of a node that does not run, with all its checksums checked, and leaves it as it is. Answers whose it

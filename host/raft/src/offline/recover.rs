@@ -1,16 +1,16 @@
 //! A group of one, of what one member of a lost group has.
 
-use super::examine::examine;
-use super::facts::{Finding, Kind};
-use crate::db::{Db, DbError, get_meta, put_meta};
+use super::inspect::examine;
+use super::report::{Finding, Kind};
 use crate::error::OpenError;
-use crate::group::Group;
-use crate::log_store::log_state;
-use crate::records::Member;
-use crate::records::{AppliedRecord, MembershipRecord, StoredMembershipRecord};
-use crate::recover::{applied_index, apply_until};
-use crate::snapshot;
-use crate::tables::{LOG, meta};
+use crate::membership::group::Group;
+use crate::schema::records::Member;
+use crate::schema::records::{AppliedRecord, MembershipRecord, StoredMembershipRecord};
+use crate::schema::tables::{LOG, meta};
+use crate::state::recovery::{applied_index, apply_until};
+use crate::storage::db::{Db, DbError, get_meta, put_meta};
+use crate::storage::log_store::log_state;
+use crate::storage::snapshot;
 use redb::{Durability, WriteTransaction};
 use std::fs::File;
 use std::io;

@@ -2,14 +2,16 @@
 
 use super::recover::UNKNOWN_ADDRESS;
 use crate::backup::{Head, Item, Piece, ReadError, Reader};
-use crate::checksum;
-use crate::db::{Db, DbError, TxnError, put_meta};
 use crate::error::OpenError;
-use crate::group::Group;
-use crate::records::{AppliedRecord, LogIdRecord, MembershipRecord, StoredMembershipRecord, VoteRecord};
-use crate::room::folder;
-use crate::rows::stored;
-use crate::tables::{ROWS, meta};
+use crate::membership::group::Group;
+use crate::schema::records::{
+    AppliedRecord, LogIdRecord, MembershipRecord, StoredMembershipRecord, VoteRecord,
+};
+use crate::schema::tables::{ROWS, meta};
+use crate::space::free_space::folder;
+use crate::storage::checksum;
+use crate::storage::db::{Db, DbError, TxnError, put_meta};
+use crate::storage::rows::stored;
 use crate::types::{LogId, Vote};
 use muster_core::persist::Change;
 use openraft::CommittedLeaderId;

@@ -1,8 +1,8 @@
 //! Moves the durable data of a stopped member out of the way, so that it starts empty and is filled by the others.
 
-use crate::copies::Copies;
-use crate::corruption::marker_path;
-use crate::file::{CommitCounter, sync_parent};
+use crate::storage::corruption_marker::marker_path;
+use crate::storage::file::{CommitCounter, sync_parent};
+use crate::storage::snapshot_files::Copies;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

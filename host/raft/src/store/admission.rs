@@ -2,10 +2,10 @@
 //!
 //! A committed command must be applied, and a node that cannot apply it cannot start. So the leader decides before the commit.
 
-use crate::cost::{self, Purpose};
-use crate::db::blocking;
-use crate::demand::Reservation;
 use crate::error::ProposeError;
+use crate::space::demand::Reservation;
+use crate::storage::db::blocking;
+use crate::storage::write_cost::{self, Purpose};
 use crate::store::Store;
 use crate::types::EncodedCommand;
 use muster_core::persist::LEVEL;
@@ -67,7 +67,8 @@ impl Store {
             command.decode().map_err(|error| ProposeError::Unstorable { reason: error.to_string() })?;
         let purpose = Purpose::of(&command);
         let cost =
-            blocking(&self.0.parts.db, move |db| db.rows(|rows| cost::of(rows, &command, encoded))).await;
+            blocking(&self.0.parts.db, move |db| db.rows(|rows| write_cost::of(rows, &command, encoded)))
+                .await;
         Ok((purpose, cost.map_err(|error| ProposeError::Storage { reason: error.to_string() })?))
     }
 

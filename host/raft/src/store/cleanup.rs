@@ -3,8 +3,8 @@
 //! Deleting rows frees nothing by itself: their pages stay in the data file, and their content in the log and in the snapshot. So
 //! the file is compacted, and a new snapshot replaces the old one and the log where it is smaller than both.
 
-use crate::db::{DbError, blocking};
-use crate::reclaim::Contents;
+use crate::storage::db::{DbError, blocking};
+use crate::storage::reclaim::Contents;
 use crate::store::{Shared, Store};
 use std::sync::Weak;
 use std::time::Duration;

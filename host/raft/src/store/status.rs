@@ -1,11 +1,11 @@
 //! What Raft says of itself.
 
-use crate::conduct::deserted;
-use crate::db::blocking;
-use crate::quarantine::{self, QuarantineError, Quarantined};
-use crate::records::Member;
+use crate::consensus::member_state::deserted;
+use crate::schema::records::Member;
+use crate::schema::tables::LOG;
+use crate::state::quarantine::{self, QuarantineError, Quarantined};
+use crate::storage::db::blocking;
 use crate::store::Store;
-use crate::tables::LOG;
 use crate::types::{LogId, Metrics, NodeId, State};
 use futures_util::future::BoxFuture;
 use openraft::ServerState;

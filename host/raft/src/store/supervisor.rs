@@ -5,11 +5,11 @@
 //! after a crash. What is known of the rows outside goes on from where it was. Only what opening again does not heal
 //! ends the store for good. A corrupt file is never opened again: see `corruption`.
 
-use crate::conduct::Conduct;
-use crate::db::blocking;
-use crate::engine::Engine;
+use crate::consensus::engine::Engine;
+use crate::consensus::member_state::Conduct;
 use crate::error::{Failure, OpenError};
-use crate::recover::{apply_until, step_down};
+use crate::state::recovery::{apply_until, step_down};
+use crate::storage::db::blocking;
 use crate::store::{Shared, Store};
 use openraft::ServerState;
 use std::io::ErrorKind;

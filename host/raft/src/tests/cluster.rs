@@ -1,7 +1,7 @@
 //! Three stores on a network in memory: what the storage and the handle must be ready for.
 #![allow(clippy::disallowed_methods, reason = "a disk that stands still is a thread that sleeps")]
 
-use super::net::{Connecting, Net, Port};
+use super::mock_network::{Connecting, Net, Port};
 use crate::{Committed, ProposeError, RaftOptions, Role, Store};
 use muster_core::persist::{Change, Command, MemoryRows, Row, RowKey};
 use muster_core::{Instance, ServiceKey};

@@ -4,10 +4,10 @@
 //! `SEEDS=50` runs more seeds, `SEED=7` one of them. A seed fixes the order of the faults; timing and file layout still vary.
 
 use super::damage::{self, content, content_key, marker, publish};
-use super::net::{Connecting, Net, Place, Port};
-use super::restored::RowsAlone;
+use super::mock_network::{Connecting, Net, Place, Port};
+use super::restore::RowsAlone;
 use crate::backup::{Reader, Writer};
-use crate::copies::Copies;
+use crate::storage::snapshot_files::Copies;
 use crate::{OpenError, RaftOptions, Role, Store, offline};
 use muster_core::persist::{Row, RowKey};
 use rand::prelude::*;

@@ -1,10 +1,10 @@
 //! A single node whose file does not hold what was written.
 
 use crate::backup::Writer;
-use crate::db::{Db, DbError};
-use crate::log_store::entries;
 use crate::offline::{self, Kind};
-use crate::tables::{LOG, ROWS, row_key};
+use crate::schema::tables::{LOG, ROWS, row_key};
+use crate::storage::db::{Db, DbError};
+use crate::storage::log_store::entries;
 use crate::{OpenError, ProposeError, RaftOptions, Role, Store};
 use muster_core::Millis;
 use muster_core::config::{Act, ConfigKey, Edit, Keep, Md5};

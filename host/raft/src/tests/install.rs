@@ -2,16 +2,16 @@
 
 use super::damage::{content, content_key, open, publish};
 use super::nobody;
-use crate::conduct::Conduct;
-use crate::db::{Db, DbError, put_meta};
-use crate::feed::Publisher;
-use crate::log_store::{LogStore, log_state};
-use crate::offline::examine;
-use crate::records::{LogIdRecord, VoteRecord};
-use crate::recover::{applied_index, close_gap};
-use crate::snapshot;
-use crate::state_machine::StateMachine;
-use crate::tables::{LOG, meta, row_key};
+use crate::consensus::member_state::Conduct;
+use crate::consensus::state_machine::StateMachine;
+use crate::offline::inspect;
+use crate::schema::records::{LogIdRecord, VoteRecord};
+use crate::schema::tables::{LOG, meta, row_key};
+use crate::state::change_feed::Publisher;
+use crate::state::recovery::{applied_index, close_gap};
+use crate::storage::db::{Db, DbError, put_meta};
+use crate::storage::log_store::{LogStore, log_state};
+use crate::storage::snapshot;
 use crate::types::{SnapshotMeta, Vote};
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use redb::Durability;

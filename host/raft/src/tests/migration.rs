@@ -1,10 +1,10 @@
 //! Files of formats 1 and 2 get their checksums, wherever the migration is interrupted.
 
 use super::damage::{content, content_key};
-use crate::checksum;
-use crate::db::{Db, Txn, TxnError, get_meta, put_meta};
-use crate::migrate::migrate_batch;
-use crate::tables::{FORMAT, LOG, ROWS, meta, row_key};
+use crate::schema::tables::{FORMAT, LOG, ROWS, meta, row_key};
+use crate::storage::checksum;
+use crate::storage::db::{Db, Txn, TxnError, get_meta, put_meta};
+use crate::storage::migrate::migrate_batch;
 use redb::{Durability, ReadTransaction, ReadableTable};
 use std::fs;
 use std::path::Path;

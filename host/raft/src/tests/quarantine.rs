@@ -1,9 +1,9 @@
 //! Commands that no release knows, in the log.
 
 use super::cluster::{Member, Memory, write};
-use crate::db::Db;
-use crate::quarantine::{self, MOST, MOST_BYTES, Quarantined};
-use crate::recover::recover;
+use crate::state::quarantine::{self, MOST, MOST_BYTES, Quarantined};
+use crate::state::recovery::recover;
+use crate::storage::db::Db;
 use crate::types::{Batch, EncodedCommand};
 use crate::{Committed, ProposeError, RaftOptions, Role, Store};
 use muster_core::persist::{Command, MemoryRows, Reply};

@@ -16,8 +16,8 @@ pub mod health_check {
         exports: { default: async },
         ownership: Borrowing { duplicate_if_necessary: true },
         with: {
-            "muster:plugin/dial.connection": crate::connection::Connection,
-            "muster:plugin/tls.wishes": crate::tls::Wishes,
+            "muster:plugin/dial.connection": crate::net::connection::Connection,
+            "muster:plugin/tls.wishes": crate::net::tls::Wishes,
         },
     });
 }
@@ -68,8 +68,8 @@ pub mod push_filter {
         with: {
             "muster:plugin/types": super::health_check::muster::plugin::types,
             "muster:plugin/host": super::health_check::muster::plugin::host,
-            "muster:plugin/candidates.view": crate::candidates::View,
-            "muster:plugin/candidates.subscriber": crate::candidates::Subscriber,
+            "muster:plugin/candidates.view": crate::input::candidates::View,
+            "muster:plugin/candidates.subscriber": crate::input::candidates::Subscriber,
         },
     });
 }

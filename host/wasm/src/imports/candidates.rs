@@ -3,16 +3,14 @@
 //! A filter can only be given the one list and the one subscriber of its call, so the handles carry nothing: every
 //! function answers from the running call.
 
-use crate::{
-    bindings::since_v0_1_4::candidates::{Column as WitColumn, Host, HostSubscriber, HostView, Instance},
-    candidates::{Candidate, Column, FilterView, Subscriber, View},
-    reach::Reach,
-    state::GuestState,
-    trace::{
-        Turn,
-        words::{Never, Word},
-    },
+use crate::bindings::since_v0_1_4::candidates::{
+    Column as WitColumn, Host, HostSubscriber, HostView, Instance,
 };
+use crate::input::candidates::{Candidate, Column, FilterView, Subscriber, View};
+use crate::policy::call_scope::Reach;
+use crate::sandbox::guest_state::GuestState;
+use crate::trace::Turn;
+use crate::trace::json::{Never, Word};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use wasmtime::component::Resource;

@@ -2,18 +2,15 @@
 //!
 //! A call that is recorded or replayed gets no connection of an earlier one, so no trace has `kept` and `keep`.
 
-use crate::{
-    bindings::since_v0_1_4::{
-        dial::{DialError, Host, HostConnection, SecureError},
-        types::Problem,
-    },
-    connection::{Connection, Stream},
-    kept::{FAREWELL, Kept},
-    opening::{Move, Reply},
-    state::{CallState, GuestState},
-    tls::{Plan, Wishes},
-    trace::{Turn, words::Bytes},
-};
+use crate::bindings::since_v0_1_4::dial::{DialError, Host, HostConnection, SecureError};
+use crate::bindings::since_v0_1_4::types::Problem;
+use crate::net::connection::{Connection, Stream};
+use crate::net::tls::{Plan, Wishes};
+use crate::sandbox::connection_pool::{FAREWELL, Kept};
+use crate::sandbox::guest_state::{CallState, GuestState};
+use crate::sandbox::probe_replay::{Move, Reply};
+use crate::trace::Turn;
+use crate::trace::json::Bytes;
 use muster_core::plugin::{SettingProblem, Settings};
 use rustix::io::Errno;
 use serde_json::json;
@@ -212,7 +209,7 @@ impl HostConnection for GuestState {
             };
         call.opening.hear(|| Move::Secure(wishes), answer.is_ok());
         call.note("dial.secure", began, || match &answer {
-            Ok(Some(protocol)) => format!("encrypted, for {}", crate::text::one_line(protocol, 64)),
+            Ok(Some(protocol)) => format!("encrypted, for {}", crate::sanitize::one_line(protocol, 64)),
             Ok(None) => "encrypted".to_owned(),
             Err(SecureError::Settings(problem)) => format!("setting {:?} {}", problem.key, problem.message),
             Err(SecureError::Failed(error)) => outcome(Err(error)),
@@ -335,7 +332,7 @@ async fn encrypt(
 }
 
 fn of_tls(why: &str) -> DialError {
-    DialError::Tls(crate::text::one_line(why, 256))
+    DialError::Tls(crate::sanitize::one_line(why, 256))
 }
 
 impl From<DialError> for SecureError {
@@ -374,7 +371,7 @@ pub(crate) fn dial_error(error: io::Error) -> DialError {
         Kind::ConnectionReset | Kind::ConnectionAborted | Kind::BrokenPipe | Kind::NotConnected => {
             DialError::Closed
         }
-        _ => DialError::Other(crate::text::one_line(&error.to_string(), 256)),
+        _ => DialError::Other(crate::sanitize::one_line(&error.to_string(), 256)),
     }
 }
 

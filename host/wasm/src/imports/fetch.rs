@@ -2,18 +2,16 @@
 //! settings its manifest names whose addresses are granted; a lookup talks to the URLs that its manifest names.
 //! Headers may refer to secrets that the guest is not told.
 
-use crate::{
-    bindings::since_v0_1_4::fetch::{FetchError, Host, Request, Response, SecureError},
-    dns::{self, DnsError},
-    opening::{Answer, Move, Reply, Wanted, is_same},
-    reach::Reach,
-    resolver::{ResolveError, resolve},
-    sealed::{self, Unsealed},
-    state::{CallState, GuestState},
-    text::one_line,
-    tls::{self, AbortOnDrop, Plan, Wishes},
-    trace::Turn,
-};
+use crate::bindings::since_v0_1_4::fetch::{FetchError, Host, Request, Response, SecureError};
+use crate::input::sealed_secrets::{self, Unsealed};
+use crate::net::dns::{self, DnsError};
+use crate::net::resolver::{ResolveError, resolve};
+use crate::net::tls::{self, AbortOnDrop, Plan, Wishes};
+use crate::policy::call_scope::Reach;
+use crate::sandbox::guest_state::{CallState, GuestState};
+use crate::sandbox::probe_replay::{Answer, Move, Reply, Wanted, is_same};
+use crate::sanitize::one_line;
+use crate::trace::Turn;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, client::conn::http1};
@@ -299,7 +297,7 @@ impl CallState {
     /// Puts secrets into the headers that refer to them.
     fn fill_in(&mut self, request: &mut Request) -> Result<(), FetchError> {
         for (_, value) in &mut request.headers {
-            match sealed::fill(self.unsealed.as_deref(), value) {
+            match sealed_secrets::fill(self.unsealed.as_deref(), value) {
                 Ok(filled) => *value = filled,
                 Err(missing) => {
                     if !missing.is_granted {

@@ -1,11 +1,9 @@
 //! `files`: the files that the manifest names, below one folder, read-only.
 
-use crate::{
-    bindings::since_v0_1_4::files::{Content, FileError, Host},
-    reach::Reach,
-    state::GuestState,
-    trace::Turn,
-};
+use crate::bindings::since_v0_1_4::files::{Content, FileError, Host};
+use crate::policy::call_scope::Reach;
+use crate::sandbox::guest_state::GuestState;
+use crate::trace::Turn;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::{

@@ -1,11 +1,10 @@
 //! `host`: the log and the time that is left.
 
-use crate::{
-    bindings::since_v0_1_4::host::{Host, Level},
-    state::GuestState,
-    text,
-    trace::{Turn, words::Never},
-};
+use crate::bindings::since_v0_1_4::host::{Host, Level};
+use crate::sandbox::guest_state::GuestState;
+use crate::sanitize;
+use crate::trace::Turn;
+use crate::trace::json::Never;
 use serde_json::json;
 
 /// Bytes of a log line that are kept.
@@ -33,7 +32,7 @@ impl Host for GuestState {
             return Ok(());
         }
         self.call.log_lines -= 1;
-        let (plugin, message) = (&*self.plugin, text::one_line(&message, LINE));
+        let (plugin, message) = (&*self.plugin, sanitize::one_line(&message, LINE));
         match level {
             Level::Debug => tracing::debug!(plugin, message, "plugin says"),
             Level::Info => tracing::info!(plugin, message, "plugin says"),

@@ -1,14 +1,13 @@
 //! `names`: DNS records of the names that settings hold and the manifest grants.
 
-use crate::tls::AbortOnDrop;
-use crate::{
-    bindings::since_v0_1_4::names::{Host, NameError, Service},
-    dns::{self, DnsError},
-    reach::Reach,
-    state::GuestState,
-    text::one_line,
-    trace::{Turn, words::Word},
-};
+use crate::bindings::since_v0_1_4::names::{Host, NameError, Service};
+use crate::net::dns::{self, DnsError};
+use crate::net::tls::AbortOnDrop;
+use crate::policy::call_scope::Reach;
+use crate::sandbox::guest_state::GuestState;
+use crate::sanitize::one_line;
+use crate::trace::Turn;
+use crate::trace::json::Word;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},

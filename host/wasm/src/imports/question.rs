@@ -1,11 +1,9 @@
 //! `question`: what a check is asked, as far as it looks at it. It is part of a trace's head, so no trace has these calls.
 
-use crate::{
-    bindings::since_v0_1_4::question::{self, Host},
-    questions::Question,
-    sealed::lower,
-    state::GuestState,
-};
+use crate::bindings::since_v0_1_4::question::{self, Host};
+use crate::input::requests::Question;
+use crate::input::sealed_secrets::lower;
+use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::Target;
 use std::sync::Arc;
 

@@ -1,10 +1,8 @@
 //! `tls`: wishes are noted here, and looked at when there is a handshake. None of it is a call of its own in traces.
 
-use crate::{
-    bindings::since_v0_1_4::tls::{Host, HostWishes},
-    state::GuestState,
-    tls::Wishes,
-};
+use crate::bindings::since_v0_1_4::tls::{Host, HostWishes};
+use crate::net::tls::Wishes;
+use crate::sandbox::guest_state::GuestState;
 use wasmtime::component::Resource;
 
 impl Host for GuestState {}

@@ -4,17 +4,17 @@
 //! that is left. So a call that is given the same answers again does the same again, byte for byte; when it does not,
 //! the replay names the step. `host/wasm/README.md` documents the format.
 
+mod fault_injection;
 mod format;
-mod illness;
-mod tape;
+pub(crate) mod json;
+mod record_replay;
 mod wasi;
-pub(crate) mod words;
 
+pub use fault_injection::Illness;
 pub use format::{
     CheckQuestion, End, FindQuestion, Head, MAX_TRACE, Question, SelectQuestion, Step, TRACE_VERSION, Trace,
     TraceError,
 };
-pub use illness::Illness;
-pub use tape::Divergence;
-pub(crate) use tape::{HeldUp, Pending, Sent, Tape, Turn};
+pub use record_replay::Divergence;
+pub(crate) use record_replay::{HeldUp, Pending, Sent, Tape, Turn};
 pub(crate) use wasi::taped;

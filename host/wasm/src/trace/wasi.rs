@@ -1,10 +1,8 @@
 //! The clocks and the random bytes of WASI, through the tape.
 
-use super::{
-    tape::{Tape, Turn},
-    words::{Bytes, Never, Word},
-};
-use crate::sources::{MonotonicClock, RandomBytes, WallClock, nanos, random, wall_time};
+use super::json::{Bytes, Never, Word};
+use super::record_replay::{Tape, Turn};
+use crate::clock_random::{MonotonicClock, RandomBytes, WallClock, nanos, random, wall_time};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;

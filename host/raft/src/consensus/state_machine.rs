@@ -1,0 +1,250 @@
+//! The rows as openraft sees them: it hands committed entries over ([`apply`](crate::state::apply)), and makes and installs snapshots.
+
+use crate::consensus::member_state::Conduct;
+use crate::membership::identity;
+use crate::schema::records::{AppliedRecord, SnapshotRecord};
+use crate::schema::tables::{ROWS, meta, row_key};
+use crate::state::apply::apply;
+use crate::state::change_feed::{Committed, Feed, Publisher};
+use crate::state::quarantine;
+use crate::storage::db::{Db, DbError, TxnError, View, blocking, get_meta, put_meta};
+use crate::storage::db_error::broken;
+use crate::storage::log_store::purge;
+use crate::storage::rows::{self, FileRows, decode_change, key_of, payload};
+use crate::storage::snapshot;
+use crate::storage::snapshot_files::{Checksummed, Digest};
+use crate::types::{
+    Applied, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
+    StoredMembership, TypeConfig,
+};
+use muster_core::persist::Change;
+use openraft::storage::RaftStateMachine;
+use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use redb::{Durability, ReadableTable, WriteTransaction};
+use std::io::Seek;
+use std::sync::Arc;
+use tokio::fs::File;
+use tokio::sync::mpsc;
+
+/// The rows of this node, and who hears of their changes.
+#[derive(Clone, Debug)]
+pub(crate) struct StateMachine {
+    db: Arc<Db>,
+    publisher: Publisher,
+    conduct: Arc<Conduct>,
+    /// closed once nothing is applied or published any more
+    _alive: mpsc::Sender<()>,
+}
+
+impl StateMachine {
+    /// Answers also what ends when this has ended with all that it does.
+    pub(crate) fn new(
+        db: Arc<Db>,
+        publisher: Publisher,
+        conduct: Arc<Conduct>,
+    ) -> (Self, mpsc::Receiver<()>) {
+        let (alive, ended) = mpsc::channel(1);
+        (Self { db, publisher, conduct, _alive: alive }, ended)
+    }
+}
+
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+        let read =
+            blocking(&self.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED))).await;
+        let record = read.map_err(|error| StorageIOError::read_state_machine(any(&error)))?;
+        let record = record.unwrap_or_default();
+        Ok((record.last.map(Into::into), record.membership.into()))
+    }
+
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Applied>, StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(Vec::new()) };
+        let level = entries.iter().map(level).max().unwrap_or_default();
+        let feed = self.publisher.feed().clone();
+        let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants(key))).await;
+        let outcome = outcome.map_err(|error| {
+            tracing::error!(index = first.index, %error, "committed entries cannot be applied");
+            StorageIOError::apply(first, any(&error))
+        })?;
+        self.conduct.reaches(level);
+        for committed in outcome.committed {
+            self.publisher.publish(committed).await;
+        }
+        Ok(outcome.applied)
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        let view = blocking(&self.db, Db::view).await;
+        SnapshotBuilder { db: self.db.clone(), conduct: self.conduct.clone(), view: Some(view) }
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<File>, StorageError> {
+        let file = blocking(&self.db, |db| db.read(|_| db.copies().receive().map_err(broken))).await;
+        let file = file.map_err(|error| StorageIOError::write_snapshot(None, any(&error)))?;
+        Ok(Box::new(File::from_std(file)))
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Box<File>,
+    ) -> Result<(), StorageError> {
+        let (covers, id) = (AppliedRecord::from(meta), meta.snapshot_id.clone());
+        let (mut arrived, feed) = (snapshot.into_std().await, self.publisher.feed().clone());
+        let installed = blocking(&self.db, move |db| {
+            let (record, changes) = db.write(Durability::Immediate, |txn| {
+                let (changes, digest) = replace(txn, &feed, &mut arrived)?;
+                covered(txn, &covers)?;
+                Ok((snapshot::adopt(txn, db.copies(), (id, covers), &arrived, digest)?, changes))
+            })?;
+            snapshot::tidy(db, &record);
+            db.count_quarantined()?;
+            Ok((changes, db.read(rows::level)?))
+        });
+        let installed = installed.await;
+        let (changes, level) =
+            installed.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), any(&error)))?;
+        self.conduct.reaches(level);
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        self.publisher.publish(Committed { index, changes }).await;
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
+        let read = blocking(&self.db, |db| snapshot::current(db)).await;
+        let current = read.map_err(|error| StorageIOError::read_snapshot(None, any(&error)))?;
+        Ok(current.map(snapshot_of))
+    }
+}
+
+fn level(entry: &Entry) -> u32 {
+    match &entry.payload {
+        EntryPayload::Normal(batch) => {
+            batch.commands.iter().map(EncodedCommand::level).max().unwrap_or_default()
+        }
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    }
+}
+
+fn snapshot_of((record, file): (SnapshotRecord, std::fs::File)) -> Snapshot {
+    Snapshot { meta: (&record).into(), snapshot: Box::new(File::from_std(file)) }
+}
+
+/// A snapshot that covers no entry, which Raft passes over.
+async fn nothing() -> Result<Snapshot, StorageError> {
+    let file = File::open("/dev/null").await;
+    let file = file.map_err(|error| StorageIOError::read_snapshot(None, AnyError::new(&error)))?;
+    Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: Box::new(file) })
+}
+
+/// Copies the rows as they were when it was made.
+pub(crate) struct SnapshotBuilder {
+    db: Arc<Db>,
+    conduct: Arc<Conduct>,
+    /// taken by the first build; a second one looks anew
+    view: Option<Result<View, DbError>>,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
+        let view = self.view.take();
+        let conduct = self.conduct.clone();
+        let fits =
+            blocking(&self.db, move |db| conduct.snapshot_fits(db.bytes(), || Ok(db.contents()?.rows))).await;
+        if !fits.map_err(|error| StorageIOError::write_snapshot(None, any(&error)))? {
+            // A copy of all rows is what the disk cannot take now. Raft goes on with the one that it has.
+            let current = blocking(&self.db, |db| snapshot::current(db)).await;
+            let current = current.map_err(|error| StorageIOError::read_snapshot(None, any(&error)))?;
+            return match current {
+                Some(current) => Ok(snapshot_of(current)),
+                None => nothing().await,
+            };
+        }
+        let build = move |db: &Arc<Db>| {
+            let view = view.unwrap_or_else(|| db.view())?;
+            snapshot::build(db, &view)
+        };
+        let built = blocking(&self.db, build).await;
+        let (record, file) = built.map_err(|error| {
+            // A node that is stopped does not wait for one.
+            if !matches!(error, DbError::Closed { .. }) {
+                tracing::error!(%error, "no snapshot could be made");
+            }
+            StorageIOError::write_snapshot(None, any(&error))
+        })?;
+        tracing::info!(snapshot = %record.id, bytes = record.bytes, "snapshot made");
+        Ok(snapshot_of((record, file)))
+    }
+}
+
+/// Replaces all rows by those of a snapshot from another node; says what changes by that, to those who hear of it. Rows are
+/// read one after the other, so that what nobody hears of needs no room in memory.
+fn replace(
+    txn: &WriteTransaction,
+    feed: &Feed,
+    arrived: &mut std::fs::File,
+) -> Result<(Vec<Change>, Digest), TxnError> {
+    let mut rows = txn.open_table(ROWS)?;
+    let mut changes = clear(&mut rows, arrived)?;
+    arrived.rewind().map_err(broken)?;
+    let mut input = Checksummed::new(&*arrived);
+    let mut new = snapshot::Reader::new(&mut input)?;
+    while let Some((key, value)) = new.next()? {
+        let change = decode_change(&key, &value)?;
+        // A row that is written takes new pages until the transaction has committed.
+        let is_unchanged = match rows.get(key.as_slice())? {
+            Some(stored) => payload(&key, stored.value())? == value,
+            None => false,
+        };
+        if !is_unchanged {
+            rows::put(&mut rows, &key, Some(&value))?;
+        }
+        if feed.wants(&change.key) {
+            changes.push(change);
+        }
+    }
+    Ok((changes, input.digest()))
+}
+
+/// Records that the rows contain what a snapshot covers, and purges the log up to there.
+fn covered(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnError> {
+    let index = covers.last.map_or(0, |last| last.index);
+    let before: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+    identity::retire(txn, before.membership.membership(), covers.membership.membership(), index)?;
+    // What was passed over here is in these rows as the leader has it.
+    quarantine::forget(txn, index)?;
+    put_meta(txn, meta::APPLIED, covers)?;
+    covers.last.map_or(Ok(()), |last| purge(txn, last))
+}
+
+/// Removes the rows that are not in the snapshot; both are in the order of their keys.
+fn clear(rows: &mut FileRows<'_>, arrived: &mut std::fs::File) -> Result<Vec<Change>, TxnError> {
+    arrived.rewind().map_err(broken)?;
+    let mut new = snapshot::Reader::new(&*arrived)?;
+    let mut next = new.next()?;
+    let mut gone = Vec::new();
+    for entry in rows.iter()? {
+        let (key, stored) = entry?;
+        payload(key.value(), stored.value())?;
+        let key = key.value().to_vec();
+        while next.as_ref().is_some_and(|(new, _)| *new < key) {
+            next = new.next()?;
+        }
+        if next.as_ref().is_none_or(|(new, _)| *new != key) {
+            gone.push(Change { key: key_of(&key)?, row: None });
+        }
+    }
+    gone.iter().try_for_each(|change| rows::put(rows, &row_key(&change.key), None))?;
+    Ok(gone)
+}
+
+fn any(error: &DbError) -> AnyError {
+    AnyError::new(error)
+}

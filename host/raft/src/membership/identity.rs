@@ -1,0 +1,642 @@
+//! Which life of which member one talks to.
+//!
+//! A member is one data folder at one point of its life. Raft trusts its members to remember what they have promised;
+//! a folder that is a copy of another, or older than it was, does not, and loses writes that were acknowledged. So
+//! each start of a store draws a number, its *life*, and keeps those of before. Members write down each other's newest
+//! life when they connect, and later take only
+//!
+//! - the life that they know, or
+//! - one that has the known one among its former lives, while nobody else lives it, and whose log reaches at least as
+//!   far as the member had come when it was last heard of.
+//!
+//! Only the answer to a new question proves that the known life goes on. Other traffic does not: the network may still deliver
+//! what a process sent before it was killed.
+//!
+//! A member that is refused takes part in nothing, and says why: see [`Refusal`]. It keeps connecting, and takes part again once
+//! every member that refused it has accepted it. So a member writes down the evidence for its refusals: a real copy stays
+//! refused after the original has stopped.
+//!
+//! What nobody who is there can know is not found: a folder that was set back while every member that had seen it later
+//! was down, too.
+
+use crate::membership::group::Group;
+use crate::schema::records::{AppliedRecord, MembershipRecord};
+use crate::schema::tables::meta;
+use crate::storage::db::{Db, DbError, TxnError, blocking, get_meta, put_meta};
+use crate::types::NodeId;
+use redb::{Durability, ReadTransaction, WriteTransaction};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Former lives that a member remembers. One that was away for longer is let in with an empty data directory.
+const FORMER_MOST: usize = 512;
+/// Members that were taken out and are remembered.
+const RETIRED_MOST: usize = 1_000;
+/// Lives of one member that are remembered as copies.
+const MAX_COPIES: usize = 16;
+/// How long the former life of a member has for its answer.
+const PROOF_MOST: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// One start of a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Life(u64);
+
+impl Life {
+    fn draw() -> Self {
+        // below 2^53: every reader of JSON keeps all digits
+        Self(rand::random_range(1..1 << 53))
+    }
+}
+
+/// Who a member says it is, to be told to each other member at the beginning of a connection.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    /// its id
+    pub node: u64,
+    /// this start of it
+    pub life: Life,
+    /// the starts before, the newest last
+    pub former: Vec<Life>,
+    /// the group that it belongs to
+    pub group: Option<Group>,
+    /// index of the last entry that it has
+    pub last_log: Option<u64>,
+}
+
+/// Why a member is not taken for whom it claims to be. Its data are not used, and not changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Refusal {
+    /// Somebody else lives this life.
+    #[error(
+        "another running node has the same member id, so one of the two data directories is a copy (or both were standalone \
+         nodes with the same node.id). Find the other node with `muster status`, stop the one that runs on the copy, and \
+         restart this one if it is the original. Do not delete either directory"
+    )]
+    Taken,
+    /// Other members have seen this member do what its data know nothing of.
+    #[error(
+        "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
+         back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
+         lost, and `muster status` shows a leader among the other members, move this one aside and start the node with \
+         an empty one. Without such a leader keep it: it may hold the last copy of the data"
+    )]
+    Outdated,
+    /// It was a member once.
+    #[error(
+        "this member was taken out of the group{}. Its data directory is left as it is. Start the node with the directory \
+         of the member that has its place; or, if `muster status` shows a leader among the other members, move this one aside \
+         and start the node with an empty one",
+        successor(*by)
+    )]
+    Replaced {
+        /// who has its place now
+        by: Option<u64>,
+    },
+}
+
+fn successor(by: Option<u64>) -> String {
+    by.map_or_else(String::new, |by| format!(", and member {by} has its place"))
+}
+
+/// Why a connection is not made.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Unrecognised {
+    /// The other end has to be told.
+    #[error("{0}")]
+    Refused(Refusal),
+    /// It has the id of this very member: one of the two is a copy, and the others know which.
+    #[error("it has the id of this member")]
+    Itself,
+    /// It cannot be said yet; the next attempt may find out.
+    #[error("it cannot be said yet whether a former connection of this member still lives")]
+    Unsettled,
+    /// What was found out could not be written down.
+    #[error("{0}")]
+    Storage(String),
+}
+
+/// The own lives, as they are in the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct LivesRecord {
+    now: Life,
+    former: Vec<Life>,
+    /// whether another member may have heard of `now`
+    told: bool,
+}
+
+/// What is known of another member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct SeenRecord {
+    life: Life,
+    /// entries that it had in its rows when it was last heard of
+    applied: Option<u64>,
+    /// lives that claimed its id while it was proved to run
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<Life>,
+}
+
+/// How far the leader has seen the log of a member reach; nothing on other members.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Replicated {
+    /// the last entry that the member has acknowledged
+    pub(crate) matched: Option<u64>,
+    /// the last of these that is known to be committed, which no later leader takes back
+    pub(crate) committed: Option<u64>,
+}
+
+/// A member that was taken out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct RetiredRecord {
+    address: String,
+    /// the entry that took it out
+    index: u64,
+}
+
+/// Whom this node knows, and who it is.
+pub(crate) struct Identity {
+    db: Arc<Db>,
+    node: NodeId,
+    own: Mutex<LivesRecord>,
+    seen: Mutex<BTreeMap<NodeId, Seen>>,
+    /// one is judged at a time
+    judging: tokio::sync::Mutex<()>,
+    /// Connections end because this node stops, which says nothing of who is at their other ends.
+    stops: AtomicBool,
+}
+
+struct Seen {
+    record: SeenRecord,
+    /// as it is in the file
+    kept: Option<u64>,
+    holder: Weak<Holder>,
+}
+
+/// A connection to another member, which is whom it claims to be for as long as this is held.
+#[derive(Clone, Debug, Default)]
+pub struct Presence(Arc<Holder>);
+
+#[derive(Debug, Default)]
+struct Holder {
+    /// entries in its rows, plus one
+    applied: AtomicU64,
+}
+
+impl Presence {
+    /// The member has this entry in its rows.
+    pub fn has_applied(&self, index: Option<u64>) {
+        self.0.applied.fetch_max(index.map_or(0, |index| index.saturating_add(1)), Ordering::Relaxed);
+    }
+}
+
+/// What a claim is worth, by what is known of its member.
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    /// the life that is known
+    Known,
+    /// the first one, or a later one than is known
+    New,
+    Outdated,
+    /// a life that was proved to be a copy
+    Copy,
+}
+
+/// `least`: up to which entry the member's log has to reach.
+fn judge(seen: Option<&SeenRecord>, claim: &Claim, least: Option<u64>) -> Verdict {
+    // A life is one run of a process, whose log never gets shorter. It may have got more since it made this claim, over another
+    // connection.
+    if seen.is_some_and(|seen| seen.life == claim.life) {
+        return Verdict::Known;
+    }
+    if seen.is_some_and(|seen| seen.copies.contains(&claim.life)) {
+        return Verdict::Copy;
+    }
+    let least = least.max(seen.and_then(|seen| seen.applied));
+    if claim.last_log < least {
+        return Verdict::Outdated;
+    }
+    match seen {
+        Some(seen) if !claim.former.contains(&seen.life) => Verdict::Outdated,
+        Some(_) | None => Verdict::New,
+    }
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Identity").field("node", &self.node).finish_non_exhaustive()
+    }
+}
+
+impl Identity {
+    /// Begins a new life of `node`.
+    pub(crate) async fn begin(db: Arc<Db>, node: NodeId) -> Result<Self, DbError> {
+        let begun = blocking(&db, |db| {
+            let seen: BTreeMap<NodeId, SeenRecord> =
+                db.read(|txn| Ok(get_meta(txn, meta::SEEN)?.unwrap_or_default()))?;
+            let own = db.write(Durability::Immediate, |txn| {
+                let own = next(get_meta(txn, meta::LIVES)?);
+                put_meta(txn, meta::LIVES, &own)?;
+                Ok(own)
+            })?;
+            Ok((own, seen))
+        });
+        let (own, seen) = begun.await?;
+        let known = |(id, record): (NodeId, SeenRecord)| {
+            (id, Seen { kept: record.applied, record, holder: Weak::new() })
+        };
+        let seen = seen.into_iter().map(known).collect();
+        Ok(Self {
+            db,
+            node,
+            own: Mutex::new(own),
+            seen: Mutex::new(seen),
+            judging: Default::default(),
+            stops: AtomicBool::new(false),
+        })
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// To be called before this node ends its connections: no other life is taken in from now on.
+    pub(crate) fn stops(&self) {
+        self.stops.store(true, Ordering::Release);
+    }
+
+    /// What to tell another member. That somebody may know of this life is written down first: the next one has to
+    /// name it.
+    pub(crate) async fn claim(&self, group: Option<Group>, last_log: Option<u64>) -> Result<Claim, DbError> {
+        let mut own = self.own().clone();
+        if !own.told {
+            own.told = true;
+            let told = own.clone();
+            let write =
+                move |db: &Arc<Db>| db.write(Durability::Immediate, |txn| put_meta(txn, meta::LIVES, &told));
+            blocking(&self.db, write).await?;
+            self.own().told = true;
+        }
+        Ok(Claim { node: self.node, life: own.now, former: own.former, group, last_log })
+    }
+
+    /// Whether this member ever claimed anything: releases that do not are older than this one.
+    pub(crate) fn knows(&self, node: NodeId) -> bool {
+        self.seen().contains_key(&node)
+    }
+
+    /// See [`Store::recognise`](crate::Store::recognise). `ping` sends a new question over the current connection to the member,
+    /// and returns whether it was answered within the given time.
+    pub(crate) async fn recognise<F: Future<Output = bool>>(
+        &self,
+        claim: &Claim,
+        members: &[NodeId],
+        replicated: Replicated,
+        ping: impl Fn(Duration) -> F,
+    ) -> Result<Presence, Unrecognised> {
+        let storage = |error: DbError| Unrecognised::Storage(error.to_string());
+        if claim.node == self.node {
+            return Err(Unrecognised::Itself);
+        }
+        if claim.group.is_some() && !members.contains(&claim.node) {
+            let node = claim.node;
+            let retired = blocking(&self.db, move |db| db.read(|txn| retired(txn, node))).await;
+            if let Some(by) = retired.map_err(storage)? {
+                return Err(Unrecognised::Refused(Refusal::Replaced { by }));
+            }
+        }
+        let deadline = Instant::now() + PROOF_MOST;
+        loop {
+            let turn = self.judging.lock().await;
+            let before = self.seen().get(&claim.node).map(|seen| (seen.record.clone(), seen.holder.clone()));
+            match judge(before.as_ref().map(|(record, _)| record), claim, replicated.matched) {
+                Verdict::Outdated => {
+                    // The next leader would not know it.
+                    let remember =
+                        |seen: &mut SeenRecord| seen.applied = seen.applied.max(replicated.committed);
+                    self.amend(claim.node, remember).await.map_err(storage)?;
+                    return Err(Unrecognised::Refused(Refusal::Outdated));
+                }
+                Verdict::Copy => return Err(Unrecognised::Refused(Refusal::Taken)),
+                Verdict::Known => return Ok(self.present(claim)),
+                Verdict::New => {}
+            }
+            let holder = before.map(|(_, holder)| holder).filter(|holder| holder.strong_count() > 0);
+            let Some(holder) = holder else {
+                if self.stops.load(Ordering::Acquire) {
+                    return Err(Unrecognised::Unsettled);
+                }
+                self.note(claim).await.map_err(storage)?;
+                return Ok(self.present(claim));
+            };
+            drop(turn);
+            // Once it has ended, who came first may have been taken in: it is judged again.
+            if still_runs(&holder, &ping, deadline).await? {
+                let _turn = self.judging.lock().await;
+                self.amend(claim.node, |seen| seen.add_copy(claim.life)).await.map_err(storage)?;
+                return Err(Unrecognised::Refused(Refusal::Taken));
+            }
+        }
+    }
+
+    /// Returns why `claim` is refused by what is known already, without asking or writing anything.
+    pub(crate) fn known_refusal(&self, claim: &Claim) -> Option<Refusal> {
+        match judge(self.seen().get(&claim.node).map(|seen| &seen.record), claim, None) {
+            Verdict::Outdated => Some(Refusal::Outdated),
+            Verdict::Copy => Some(Refusal::Taken),
+            Verdict::Known | Verdict::New => None,
+        }
+    }
+
+    /// One more connection to a member whose life is known.
+    fn present(&self, claim: &Claim) -> Presence {
+        let mut seen = self.seen();
+        let Some(seen) = seen.get_mut(&claim.node) else { return Presence(Arc::default()) };
+        if let Some(holder) = seen.holder.upgrade() {
+            return Presence(holder);
+        }
+        let holder = Arc::new(Holder::default());
+        seen.holder = Arc::downgrade(&holder);
+        Presence(holder)
+    }
+
+    /// Writes down whose life it is.
+    async fn note(&self, claim: &Claim) -> Result<(), DbError> {
+        let (node, life) = (claim.node, claim.life);
+        let before = self.seen().get(&node).map(|seen| (seen.record.applied, seen.record.copies.clone()));
+        let (applied, copies) = before.unwrap_or_default();
+        let record = SeenRecord { life, applied, copies };
+        self.write(node, record.clone()).await?;
+        self.seen().insert(node, Seen { record, kept: applied, holder: Weak::new() });
+        Ok(())
+    }
+
+    /// Changes what is known of a member, durably.
+    async fn amend(&self, node: NodeId, change: impl FnOnce(&mut SeenRecord)) -> Result<(), DbError> {
+        let changed = self.seen().get_mut(&node).and_then(|seen| {
+            let before = seen.record.clone();
+            change(&mut seen.record);
+            (seen.record != before).then(|| seen.record.clone())
+        });
+        match changed {
+            Some(record) => self.write(node, record).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write(&self, node: NodeId, record: SeenRecord) -> Result<(), DbError> {
+        let write = move |txn: &WriteTransaction| {
+            let mut all: BTreeMap<NodeId, SeenRecord> = get_meta(txn, meta::SEEN)?.unwrap_or_default();
+            all.insert(node, record);
+            put_meta(txn, meta::SEEN, &all)
+        };
+        blocking(&self.db, move |db| db.write(Durability::Immediate, write)).await
+    }
+
+    /// Writes down how far the others have come. Not at once on the disk, but with the next entry.
+    pub(crate) async fn keep(&self) -> Result<(), DbError> {
+        // Or this could overwrite a newer life with the one that it has read.
+        let _turn = self.judging.lock().await;
+        let mut changed = BTreeMap::new();
+        for (node, seen) in &mut *self.seen() {
+            if let Some(holder) = seen.holder.upgrade() {
+                let applied = holder.applied.load(Ordering::Relaxed).checked_sub(1);
+                seen.record.applied = seen.record.applied.max(applied);
+            }
+            if seen.record.applied != seen.kept {
+                seen.kept = seen.record.applied;
+                changed.insert(*node, seen.record.clone());
+            }
+        }
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let write = move |txn: &WriteTransaction| {
+            let mut all: BTreeMap<NodeId, SeenRecord> = get_meta(txn, meta::SEEN)?.unwrap_or_default();
+            all.extend(changed);
+            put_meta(txn, meta::SEEN, &all)
+        };
+        blocking(&self.db, move |db| db.write_file(Durability::None, write)).await
+    }
+
+    fn own(&self) -> MutexGuard<'_, LivesRecord> {
+        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<NodeId, Seen>> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The record of the next life. One that nobody ever heard of leaves no trace, so that a node which fails to start a
+/// thousand times does not forget the life that the others know.
+fn next(before: Option<LivesRecord>) -> LivesRecord {
+    let mut former = Vec::new();
+    if let Some(before) = before {
+        former = before.former;
+        former.extend(before.told.then_some(before.now));
+        former.drain(..former.len().saturating_sub(FORMER_MOST));
+    }
+    LivesRecord { now: Life::draw(), former, told: false }
+}
+
+/// Asks the life that holds a connection until it answers (true) or the connection ends (false).
+async fn still_runs<F: Future<Output = bool>>(
+    holder: &Weak<Holder>,
+    ping: &impl Fn(Duration) -> F,
+    deadline: Instant,
+) -> Result<bool, Unrecognised> {
+    while holder.strong_count() > 0 {
+        let left = deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(Unrecognised::Unsettled);
+        }
+        // No other life is connected while this one is held, so the answer is its own.
+        if ping(left).await && holder.strong_count() > 0 {
+            return Ok(true);
+        }
+        sleep(LOOK_EVERY).await;
+    }
+    Ok(false)
+}
+
+impl SeenRecord {
+    fn add_copy(&mut self, life: Life) {
+        if !self.copies.contains(&life) {
+            self.copies.push(life);
+            self.copies.drain(..self.copies.len().saturating_sub(MAX_COPIES));
+        }
+    }
+}
+
+/// Whether `node` was taken out, and who has its address now.
+fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Option<NodeId>>, TxnError> {
+    let all: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
+    let Some(retired) = all.get(&node) else { return Ok(None) };
+    let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+    let members = applied.membership.membership().members();
+    Ok(Some(members.into_iter().find(|member| member.address == retired.address).map(|member| member.id)))
+}
+
+/// Remembers who is a member no longer.
+pub(crate) fn retire(
+    txn: &WriteTransaction,
+    before: &MembershipRecord,
+    after: &MembershipRecord,
+    index: u64,
+) -> Result<(), TxnError> {
+    let stays = |id: &NodeId| after.addresses().contains_key(id);
+    let known: Option<BTreeMap<NodeId, RetiredRecord>> = get_meta(txn, meta::RETIRED)?;
+    let back = known.iter().flat_map(BTreeMap::keys).any(stays);
+    if before.addresses().keys().all(stays) && !back {
+        return Ok(());
+    }
+    let mut all = known.unwrap_or_default();
+    let gone = before.addresses().iter().filter(|(id, _)| !stays(id));
+    all.extend(gone.map(|(id, address)| (*id, RetiredRecord { address: address.clone(), index })));
+    all.retain(|id, _| !stays(id));
+    while all.len() > RETIRED_MOST {
+        let oldest = all.iter().min_by_key(|(_, record)| record.index).map(|(id, _)| *id);
+        oldest.and_then(|id| all.remove(&id));
+    }
+    put_meta(txn, meta::RETIRED, &all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claim(life: u64, former: &[u64], last_log: u64) -> Claim {
+        let former = former.iter().map(|life| Life(*life)).collect();
+        Claim { node: 1, life: Life(life), former, group: None, last_log: Some(last_log) }
+    }
+
+    fn seen(life: u64, applied: u64) -> SeenRecord {
+        SeenRecord { life: Life(life), applied: Some(applied), copies: Vec::new() }
+    }
+
+    fn open() -> (tempfile::TempDir, Arc<Db>) {
+        let directory = tempfile::tempdir().unwrap();
+        let db = Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0;
+        (directory, Arc::new(db))
+    }
+
+    /// Judges `claim`; `answers` says whether the life that is connected answers a question.
+    async fn meet(identity: &Identity, claim: &Claim, answers: bool) -> Result<Presence, Unrecognised> {
+        identity.recognise(claim, &[1, 9], Replicated::default(), |_| std::future::ready(answers)).await
+    }
+
+    #[tokio::test]
+    async fn a_restarted_member_is_accepted_whatever_still_arrives_from_its_former_process() {
+        let (_directory, db) = open();
+        let identity = Identity::begin(db, 9).await.unwrap();
+        let killed = Mutex::new(Some(meet(&identity, &claim(5, &[], 7), false).await.unwrap()));
+        let questions = AtomicU64::new(0);
+        let ping = |_| {
+            let mut killed = killed.lock().unwrap();
+            killed.iter().for_each(|presence| presence.has_applied(Some(7)));
+            if questions.fetch_add(1, Ordering::Relaxed) == 1 {
+                // The connection ends, and it is the new process that answers.
+                *killed = None;
+            }
+            std::future::ready(killed.is_none())
+        };
+        identity.recognise(&claim(6, &[5], 7), &[1, 9], Replicated::default(), ping).await.unwrap();
+        assert_eq!(questions.into_inner(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_proved_copy_stays_refused_after_the_original_has_stopped() {
+        let (_directory, db) = open();
+        let identity = Identity::begin(db.clone(), 9).await.unwrap();
+        let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
+        let presence = meet(&identity, &original, false).await.unwrap();
+        let is_taken = |met| matches!(met, Err(Unrecognised::Refused(Refusal::Taken)));
+        assert!(is_taken(meet(&identity, &copy, true).await));
+        drop(presence);
+        let restarted = Identity::begin(db, 9).await.unwrap();
+        assert!(is_taken(meet(&restarted, &copy, false).await));
+        assert_eq!(
+            (restarted.known_refusal(&copy), restarted.known_refusal(&original)),
+            (Some(Refusal::Taken), None)
+        );
+        meet(&restarted, &claim(8, &[5], 7), false).await.expect("the next start of the original");
+    }
+
+    #[tokio::test]
+    async fn only_a_lack_of_committed_entries_is_remembered_beyond_a_leadership() {
+        for (committed, is_accepted_later) in [(7, true), (8, false)] {
+            let (_directory, db) = open();
+            let identity = Identity::begin(db.clone(), 9).await.unwrap();
+            meet(&identity, &claim(5, &[], 7), false).await.unwrap();
+            let (next, replicated) =
+                (claim(6, &[5], 7), Replicated { matched: Some(9), committed: Some(committed) });
+            let met = identity.recognise(&next, &[1, 9], replicated, |_| std::future::ready(false)).await;
+            assert!(matches!(met, Err(Unrecognised::Refused(Refusal::Outdated))), "{met:?}");
+            let restarted = Identity::begin(db, 9).await.unwrap();
+            assert_eq!(meet(&restarted, &next, false).await.is_ok(), is_accepted_later);
+        }
+    }
+
+    #[test]
+    fn a_life_is_taken_when_it_is_known_or_follows_the_known_one() {
+        assert_eq!(judge(None, &claim(5, &[], 0), None), Verdict::New);
+        assert_eq!(judge(Some(&seen(5, 7)), &claim(5, &[], 7), None), Verdict::Known);
+        assert_eq!(
+            judge(Some(&seen(5, 7)), &claim(5, &[], 6), Some(9)),
+            Verdict::Known,
+            "claimed before it got more"
+        );
+        assert_eq!(judge(Some(&seen(5, 7)), &claim(9, &[3, 5, 6], 7), None), Verdict::New);
+        assert_eq!(
+            judge(Some(&seen(6, 7)), &claim(9, &[3, 5], 7), None),
+            Verdict::Outdated,
+            "a copy of before"
+        );
+        assert_eq!(
+            judge(Some(&seen(5, 7)), &claim(9, &[5], 6), None),
+            Verdict::Outdated,
+            "set back in its life"
+        );
+        assert_eq!(
+            judge(Some(&seen(5, 7)), &claim(9, &[5], 8), Some(9)),
+            Verdict::Outdated,
+            "the leader knows more"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_copy_is_not_taken_in_because_this_node_ends_its_connections() {
+        let (_directory, db) = open();
+        let identity = Identity::begin(db.clone(), 9).await.unwrap();
+        let (original, copy) = (claim(5, &[], 7), claim(6, &[5], 7));
+        let presence = meet(&identity, &original, false).await.unwrap();
+        let ends = async {
+            // the copy waits for the original by now
+            tokio::task::yield_now().await;
+            identity.stops();
+            drop(presence);
+        };
+        let (taken, ()) = tokio::join!(meet(&identity, &copy, false), ends);
+        assert!(matches!(taken, Err(Unrecognised::Unsettled)), "{taken:?}");
+        let next = Identity::begin(db, 9).await.unwrap();
+        assert!(meet(&next, &original, false).await.is_ok(), "it knows the original still");
+    }
+
+    #[test]
+    fn lives_that_nobody_heard_of_are_forgotten() {
+        let first = next(None);
+        let unheard = next(Some(first.clone()));
+        assert!(unheard.former.is_empty());
+        let heard = next(Some(LivesRecord { told: true, ..unheard.clone() }));
+        assert_eq!(heard.former, [unheard.now]);
+        let many = (0..2_000).fold(heard, |before, _| next(Some(LivesRecord { told: true, ..before })));
+        assert_eq!(many.former.len(), FORMER_MOST);
+    }
+}

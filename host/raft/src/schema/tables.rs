@@ -1,0 +1,423 @@
+//! Every key and every table of the file. Nothing outside this module knows how a key looks.
+//!
+//! | table | key | value |
+//! |---|---|---|
+//! | `meta` | name, see [`meta`] | JSON, see `records` |
+//! | `log` | index of the entry | checksum and JSON [`EntryRecord`](crate::schema::records::EntryRecord) |
+//! | `rows` | [`row_key`] | checksum and JSON [`muster_core::persist::Row`] |
+//! | `snapshot` | generation of the snapshot, number of the piece | a piece of it, as release 0.1.0 kept them; see `snapshot` |
+//! | `quarantine` | index of the entry, number of the command in it | JSON [`Quarantined`](crate::Quarantined) |
+//!
+//! A row's key is a tag and the parts of its name. Each part ends in `00 01`, and a zero byte inside a part
+//! is written `00 FF`. So keys sort exactly as [`RowKey`] does, whatever the parts contain, no key is the
+//! beginning of another, and all rows of one kind of one service are neighbours. Numbers are eight bytes, the highest first.
+
+use muster_core::access::AccessKey;
+use muster_core::audit::Book;
+use muster_core::config::{ConfigKey, Scope};
+use muster_core::ids::ServiceKey;
+use muster_core::persist::RowKey;
+use muster_core::plugin::PluginKind;
+use redb::TableDefinition;
+use std::borrow::Cow;
+use std::ops::{Range, RangeFrom};
+
+/// The newest format of the file, stored under [`meta::FORMAT`]. Raise it when a release cannot read what the next one
+/// writes, and keep reading the older ones: a file of each is in `tests/fixtures`.
+///
+/// In format 2 records of the past are [appended](muster_core::config::Appended). In format 3 rows and log entries carry a
+/// [checksum](crate::storage::checksum).
+pub(crate) const FORMAT: u32 = 3;
+
+pub(crate) const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
+pub(crate) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
+pub(crate) const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
+pub(crate) const SNAPSHOT: TableDefinition<(u64, u32), &[u8]> = TableDefinition::new("snapshot");
+pub(crate) const QUARANTINE: TableDefinition<(u64, u32), &[u8]> = TableDefinition::new("quarantine");
+
+/// Keys of [`META`].
+pub(crate) mod meta {
+    /// [`FORMAT`](crate::FORMAT) of the file, a number
+    pub(crate) const FORMAT: &str = "format";
+    /// present until all values of an older format have a checksum, see `migrate`
+    pub(crate) const MIGRATING: &str = "migrating";
+    /// the number of durable commits, see `file::commit_counter`
+    pub(crate) const COMMITS: &str = "commits";
+    /// id of the node whose file this is, a number
+    pub(crate) const NODE: &str = "node";
+    /// the group that the file belongs to, [`Group`](crate::Group); none before it was founded or joined
+    pub(crate) const GROUP: &str = "group";
+    /// that this node founded the group, by a release that knows users; none otherwise
+    pub(crate) const FOUNDED: &str = "founded";
+    /// the last vote, `VoteRecord`
+    pub(crate) const VOTE: &str = "vote";
+    /// the last entry known to be committed, `LogIdRecord`; may lag, never leads
+    pub(crate) const COMMITTED: &str = "committed";
+    /// the last entry removed from the log, `LogIdRecord`
+    pub(crate) const PURGED: &str = "purged";
+    /// what the rows contain, `AppliedRecord`
+    pub(crate) const APPLIED: &str = "applied";
+    /// which snapshot is the current one, `SnapshotRecord`
+    pub(crate) const COPY: &str = "copy";
+    /// the same of release 0.1.0, which kept it in the data file; where it is there, the other one is out of date
+    pub(crate) const SNAPSHOT: &str = "snapshot";
+    /// this life of the node and those before, see `identity`; none where an older release wrote the file
+    pub(crate) const LIVES: &str = "lives";
+    /// the newest known life of each other member, see `identity`
+    pub(crate) const SEEN: &str = "seen";
+    /// members that were taken out of the group, see `identity`
+    pub(crate) const RETIRED: &str = "retired";
+    /// how many commands are in quarantine, `LedgerRecord`; none while there never was one
+    pub(crate) const QUARANTINE: &str = "quarantine";
+}
+
+const LABELS: u8 = 0;
+const SWITCHES: u8 = 1;
+const SERVICE: u8 = 2;
+const INSTANCE: u8 = 3;
+const OVERLAY: u8 = 4;
+const PLUGIN: u8 = 5;
+const CONFIG: u8 = 6;
+const CONFIG_TEXT: u8 = 7;
+const PAST: u8 = 8;
+const PAST_TEXT: u8 = 9;
+const PAST_PLACE: u8 = 10;
+const CONFIG_COUNTERS: u8 = 11;
+const NAMESPACE: u8 = 12;
+const ACCESS: u8 = 13;
+const AUDIT: u8 = 14;
+const AUDIT_ENDS: u8 = 15;
+const TURN: u8 = 16;
+const TURN_ENDS: u8 = 17;
+const QUOTA: u8 = 18;
+const UPLOAD: u8 = 19;
+const CHUNK: u8 = 20;
+
+/// Second bytes of the keys that begin with [`ACCESS`].
+const POLICY: u8 = 1;
+const TOKENS: u8 = 2;
+const USER: u8 = 3;
+const ROLE: u8 = 4;
+const KEY: u8 = 5;
+
+/// Second bytes of the keys that begin with [`QUOTA`].
+const OF_CLUSTER: u8 = 1;
+const OF_GROUP: u8 = 2;
+const OF_NAMESPACE: u8 = 3;
+
+const ESCAPE: u8 = 0x00;
+const ESCAPED_ZERO: u8 = 0xFF;
+const END: u8 = 0x01;
+
+/// The key of a row.
+pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
+    match key {
+        RowKey::Labels => vec![LABELS],
+        RowKey::Switches => vec![SWITCHES],
+        RowKey::Service(service) => of_service(SERVICE, service),
+        RowKey::Instance(service, address) => with_part(of_service(INSTANCE, service), address),
+        RowKey::Overlay(service, id) => with_part(of_service(OVERLAY, service), id),
+        RowKey::Plugin(kind, name) => with_part(with_part(vec![PLUGIN], kind.world()), name),
+        RowKey::Config(config) => of_config(CONFIG, config),
+        RowKey::ConfigText(config, gray) => with_part(of_config(CONFIG_TEXT, config), gray),
+        RowKey::Past(config, number) => with_number(of_config(PAST, config), *number),
+        RowKey::PastText(number) => of_number(PAST_TEXT, *number),
+        RowKey::PastPlace(number) => of_number(PAST_PLACE, *number),
+        RowKey::ConfigCounters => vec![CONFIG_COUNTERS],
+        RowKey::Namespace(id) => with_part(vec![NAMESPACE], id),
+        RowKey::Access(AccessKey::Policy) => vec![ACCESS, POLICY],
+        RowKey::Access(AccessKey::Tokens) => vec![ACCESS, TOKENS],
+        RowKey::Access(AccessKey::User(name)) => with_part(vec![ACCESS, USER], name),
+        RowKey::Access(AccessKey::Role(name)) => with_part(vec![ACCESS, ROLE], name),
+        RowKey::Access(AccessKey::Key(name)) => with_part(vec![ACCESS, KEY], name),
+        RowKey::Audit(number) => of_number(AUDIT, *number),
+        RowKey::AuditEnds => vec![AUDIT_ENDS],
+        RowKey::Turn(number) => of_number(TURN, *number),
+        RowKey::TurnEnds => vec![TURN_ENDS],
+        RowKey::Quota(Scope::Cluster) => vec![QUOTA, OF_CLUSTER],
+        RowKey::Quota(Scope::Group(group)) => with_part(vec![QUOTA, OF_GROUP], group),
+        RowKey::Quota(Scope::Namespace(id)) => with_part(vec![QUOTA, OF_NAMESPACE], id),
+        RowKey::Upload(id) => of_number(UPLOAD, *id),
+        RowKey::Chunk(id, number) => with_number(of_number(CHUNK, *id), (*number).into()),
+    }
+}
+
+/// The kind of a key that is a number which is counted up: new rows of such a kind are neighbours.
+pub(crate) fn numbered(key: &[u8]) -> Option<u8> {
+    key.first().copied().filter(|tag| matches!(*tag, PAST_TEXT | PAST_PLACE | AUDIT | TURN))
+}
+
+/// Where the rows are that whoever follows configurations and users hears of.
+pub(crate) fn followed() -> [Range<Vec<u8>>; 3] {
+    [vec![CONFIG]..vec![CONFIG_TEXT], vec![NAMESPACE]..vec![AUDIT], vec![QUOTA]..vec![QUOTA + 1]]
+}
+
+/// The entries of a record, in the order in which they were written, before the one of this number.
+pub(crate) fn recorded_before(book: Book, number: u64) -> Range<Vec<u8>> {
+    let tag = match book {
+        Book::Changes => AUDIT,
+        Book::Health => TURN,
+    };
+    vec![tag]..of_number(tag, number)
+}
+
+/// Where the records of the past are, in the order in which they were written, from the one of this number on.
+pub(crate) fn past_places(first: u64) -> Range<Vec<u8>> {
+    of_number(PAST_PLACE, first)..vec![CONFIG_COUNTERS]
+}
+
+/// Where the records of the past of `config` are, in the order in which they were written.
+pub(crate) fn past_of(config: &ConfigKey) -> Range<Vec<u8>> {
+    all_below(of_config(PAST, config))
+}
+
+/// Everything that release 0.1.0 does not know.
+pub(crate) fn since_level_1() -> RangeFrom<Vec<u8>> {
+    vec![CONFIG]..
+}
+
+/// All instances.
+pub(crate) fn instances() -> Range<Vec<u8>> {
+    vec![INSTANCE]..vec![INSTANCE + 1]
+}
+
+/// What was written by commands of level 3.
+pub(crate) fn since_level_3() -> RangeFrom<Vec<u8>> {
+    vec![ACCESS]..
+}
+
+/// What was written by commands of level 4, but for labels, which are before all others.
+pub(crate) fn since_level_4() -> RangeFrom<Vec<u8>> {
+    vec![TURN]..
+}
+
+/// What was written by commands of level 6.
+pub(crate) fn since_level_6() -> RangeFrom<Vec<u8>> {
+    vec![UPLOAD]..
+}
+
+/// Where the instance rows of `service` are.
+pub(crate) fn instances_of(service: &ServiceKey) -> Range<Vec<u8>> {
+    all_below(of_service(INSTANCE, service))
+}
+
+/// Where the overlay rows of `service` are.
+pub(crate) fn overlays_of(service: &ServiceKey) -> Range<Vec<u8>> {
+    all_below(of_service(OVERLAY, service))
+}
+
+/// The row whose key this is; none when [`row_key`] did not make it.
+pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
+    let (tag, mut rest) = bytes.split_first()?;
+    let key = match *tag {
+        LABELS => RowKey::Labels,
+        SWITCHES => RowKey::Switches,
+        SERVICE => RowKey::Service(take_service(&mut rest)?),
+        INSTANCE => RowKey::Instance(take_service(&mut rest)?, take_part(&mut rest)?),
+        OVERLAY => RowKey::Overlay(take_service(&mut rest)?, take_part(&mut rest)?),
+        PLUGIN => RowKey::Plugin(PluginKind::of_world(&take_part(&mut rest)?)?, take_part(&mut rest)?),
+        CONFIG => RowKey::Config(take_config(&mut rest)?),
+        CONFIG_TEXT => RowKey::ConfigText(take_config(&mut rest)?, take_part(&mut rest)?),
+        PAST => RowKey::Past(take_config(&mut rest)?, take_number(&mut rest)?),
+        PAST_TEXT => RowKey::PastText(take_number(&mut rest)?),
+        PAST_PLACE => RowKey::PastPlace(take_number(&mut rest)?),
+        CONFIG_COUNTERS => RowKey::ConfigCounters,
+        NAMESPACE => RowKey::Namespace(take_part(&mut rest)?),
+        ACCESS => RowKey::Access(take_access(&mut rest)?),
+        AUDIT => RowKey::Audit(take_number(&mut rest)?),
+        AUDIT_ENDS => RowKey::AuditEnds,
+        TURN => RowKey::Turn(take_number(&mut rest)?),
+        TURN_ENDS => RowKey::TurnEnds,
+        QUOTA => RowKey::Quota(take_scope(&mut rest)?),
+        UPLOAD => RowKey::Upload(take_number(&mut rest)?),
+        CHUNK => RowKey::Chunk(take_number(&mut rest)?, take_number(&mut rest)?.try_into().ok()?),
+        _ => return None,
+    };
+    rest.is_empty().then_some(key)
+}
+
+fn of_service(tag: u8, service: &ServiceKey) -> Vec<u8> {
+    of_parts(tag, [service.namespace(), service.group(), service.name()])
+}
+
+fn of_config(tag: u8, config: &ConfigKey) -> Vec<u8> {
+    of_parts(tag, [config.namespace(), config.group(), config.data_id()])
+}
+
+fn of_parts(tag: u8, parts: [&str; 3]) -> Vec<u8> {
+    // with room for a number or an address behind them
+    let mut key = Vec::with_capacity(32 + parts.iter().map(|part| part.len()).sum::<usize>());
+    key.push(tag);
+    parts.into_iter().fold(key, with_part)
+}
+
+fn of_number(tag: u8, number: u64) -> Vec<u8> {
+    [&[tag][..], &number.to_be_bytes()].concat()
+}
+
+fn with_number(mut key: Vec<u8>, number: u64) -> Vec<u8> {
+    key.extend(number.to_be_bytes());
+    key
+}
+
+fn with_part(mut key: Vec<u8>, part: &str) -> Vec<u8> {
+    for piece in part.as_bytes().split_inclusive(|byte| *byte == ESCAPE) {
+        key.extend_from_slice(piece);
+        if piece.ends_with(&[ESCAPE]) {
+            key.push(ESCAPED_ZERO);
+        }
+    }
+    key.extend([ESCAPE, END]);
+    key
+}
+
+/// Everything that begins with `prefix`, which ends in [`END`].
+fn all_below(prefix: Vec<u8>) -> Range<Vec<u8>> {
+    let mut end = prefix.clone();
+    if let Some(last) = end.last_mut() {
+        *last += 1;
+    }
+    prefix..end
+}
+
+fn take_service(rest: &mut &[u8]) -> Option<ServiceKey> {
+    let (namespace, group, name) = (borrow_part(rest)?, borrow_part(rest)?, borrow_part(rest)?);
+    Some(ServiceKey::new(&namespace, &group, &name))
+}
+
+fn take_config(rest: &mut &[u8]) -> Option<ConfigKey> {
+    let (namespace, group, data_id) = (borrow_part(rest)?, borrow_part(rest)?, borrow_part(rest)?);
+    Some(ConfigKey::new(&namespace, &group, &data_id))
+}
+
+fn take_access(rest: &mut &[u8]) -> Option<AccessKey> {
+    let (tag, after) = rest.split_first()?;
+    *rest = after;
+    Some(match *tag {
+        POLICY => AccessKey::Policy,
+        TOKENS => AccessKey::Tokens,
+        USER => AccessKey::User(take_part(rest)?),
+        ROLE => AccessKey::Role(take_part(rest)?),
+        KEY => AccessKey::Key(take_part(rest)?),
+        _ => return None,
+    })
+}
+
+fn take_scope(rest: &mut &[u8]) -> Option<Scope> {
+    let (tag, after) = rest.split_first()?;
+    *rest = after;
+    Some(match *tag {
+        OF_CLUSTER => Scope::Cluster,
+        OF_GROUP => Scope::Group(take_part(rest)?),
+        OF_NAMESPACE => Scope::Namespace(take_part(rest)?),
+        _ => return None,
+    })
+}
+
+fn take_number(rest: &mut &[u8]) -> Option<u64> {
+    let (number, after) = rest.split_first_chunk()?;
+    *rest = after;
+    Some(u64::from_be_bytes(*number))
+}
+
+/// Without a copy where nothing is escaped.
+fn borrow_part<'a>(rest: &mut &'a [u8]) -> Option<Cow<'a, str>> {
+    let (plain, after) = rest.split_at(rest.iter().position(|byte| *byte == ESCAPE)?);
+    let [_, END, after @ ..] = after else { return take_part(rest).map(Cow::Owned) };
+    *rest = after;
+    std::str::from_utf8(plain).ok().map(Cow::Borrowed)
+}
+
+fn take_part(rest: &mut &[u8]) -> Option<String> {
+    let mut part = Vec::new();
+    loop {
+        let (plain, after) = rest.split_at(rest.iter().position(|byte| *byte == ESCAPE)?);
+        part.extend_from_slice(plain);
+        let mark = after.get(1)?;
+        *rest = &after[2..];
+        match *mark {
+            ESCAPED_ZERO => part.push(ESCAPE),
+            END => return String::from_utf8(part).ok(),
+            _ => return None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn service() -> impl Strategy<Value = ServiceKey> {
+        let part = || "[a-c\u{0}\u{1}@#é]{0,3}";
+        (part(), part(), part())
+            .prop_map(|(namespace, group, name)| ServiceKey::new(&namespace, &group, &name))
+    }
+
+    fn config() -> impl Strategy<Value = ConfigKey> {
+        let part = || "[a-c\u{0}\u{1}@#é]{0,3}";
+        (part(), part(), part()).prop_map(|(namespace, group, id)| ConfigKey::new(&namespace, &group, &id))
+    }
+
+    fn key() -> impl Strategy<Value = RowKey> {
+        let part = || "[a-c\u{0}\u{1}:é]{0,3}";
+        prop_oneof![
+            Just(RowKey::Labels),
+            Just(RowKey::Switches),
+            service().prop_map(RowKey::Service),
+            (service(), part()).prop_map(|(service, address)| RowKey::Instance(service, address)),
+            (service(), part()).prop_map(|(service, id)| RowKey::Overlay(service, id)),
+            (proptest::sample::select(&PluginKind::ALL), part())
+                .prop_map(|(kind, name)| RowKey::Plugin(kind, name)),
+            config().prop_map(RowKey::Config),
+            (config(), part()).prop_map(|(config, gray)| RowKey::ConfigText(config, gray)),
+            (config(), any::<u64>()).prop_map(|(config, number)| RowKey::Past(config, number)),
+            any::<u64>().prop_map(RowKey::PastText),
+            any::<u64>().prop_map(RowKey::PastPlace),
+            Just(RowKey::ConfigCounters),
+            part().prop_map(RowKey::Namespace),
+            proptest::sample::select(&[AccessKey::Policy, AccessKey::Tokens][..]).prop_map(RowKey::Access),
+            part().prop_map(|name| RowKey::Access(AccessKey::User(name))),
+            part().prop_map(|name| RowKey::Access(AccessKey::Role(name))),
+            part().prop_map(|name| RowKey::Access(AccessKey::Key(name))),
+            any::<u64>().prop_map(RowKey::Audit),
+            Just(RowKey::AuditEnds),
+            any::<u64>().prop_map(RowKey::Turn),
+            Just(RowKey::TurnEnds),
+            Just(RowKey::Quota(Scope::Cluster)),
+            part().prop_map(|group| RowKey::Quota(Scope::Group(group))),
+            part().prop_map(|id| RowKey::Quota(Scope::Namespace(id))),
+            any::<u64>().prop_map(RowKey::Upload),
+            (0..3_u64, any::<u32>()).prop_map(|(id, number)| RowKey::Chunk(id, number)),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn a_key_is_read_as_it_was_written(key in key()) {
+            prop_assert_eq!(parse_row_key(&row_key(&key)), Some(key));
+        }
+
+        #[test]
+        fn keys_sort_as_rows_do(a in key(), b in key()) {
+            prop_assert_eq!(row_key(&a).cmp(&row_key(&b)), a.cmp(&b));
+        }
+
+        #[test]
+        fn a_service_s_range_holds_its_rows_and_no_others(service in service(), key in key()) {
+            let bytes = row_key(&key);
+            let instance = matches!(&key, RowKey::Instance(of, _) if *of == service);
+            let overlay = matches!(&key, RowKey::Overlay(of, _) if *of == service);
+            prop_assert_eq!(instances_of(&service).contains(&bytes), instance);
+            prop_assert_eq!(overlays_of(&service).contains(&bytes), overlay);
+        }
+
+        #[test]
+        fn bytes_that_are_no_key_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..12)) {
+            if let Some(key) = parse_row_key(&bytes) {
+                // blank namespaces and groups are the one thing that is not kept as written
+                prop_assert!(parse_row_key(&row_key(&key)) == Some(key));
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Refuses a snapshot that would not fit on the disk, before its installation can fail.
+
+use crate::space::free_space::Room;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Bytes of the data file that one byte of a snapshot may take: pages can be half empty.
+const ROW_COST: u64 = 2;
+/// The leader retries many times a second.
+const LOG_EVERY: Duration = Duration::from_secs(10);
+
+/// Decides whether a snapshot fits, and logs when it does not.
+#[derive(Debug, Default)]
+pub(crate) struct InstallSpace {
+    logged: Mutex<Option<Instant>>,
+}
+
+impl InstallSpace {
+    /// Whether the disk of the data file at `path` can take the rest of a snapshot and then its rows. `received` bytes of it have
+    /// been written, and it has at least `total`.
+    pub(crate) fn suffices(&self, path: &Path, received: u64, total: u64) -> bool {
+        let Ok(room) = Room::of(path) else { return true };
+        let needed = needed(received, total).saturating_add(room.reserve());
+        if room.free >= needed {
+            return true;
+        }
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
+            *logged = Some(Instant::now());
+            tracing::error!(
+                free = room.free,
+                needed,
+                "not enough disk space to install the leader's snapshot; free some"
+            );
+        }
+        false
+    }
+}
+
+fn needed(received: u64, total: u64) -> u64 {
+    total.saturating_sub(received).saturating_add(total.saturating_mul(ROW_COST))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_needs_space_for_its_remaining_bytes_and_its_rows() {
+        assert_eq!((needed(0, 100), needed(100, 100), needed(0, u64::MAX)), (300, 200, u64::MAX));
+        let folder = tempfile::tempdir().unwrap();
+        let (path, space) = (folder.path().join("muster.redb"), InstallSpace::default());
+        assert!(space.suffices(&path, 0, 1 << 20));
+        assert!(!space.suffices(&path, 0, Room::of(&path).unwrap().free / 2));
+    }
+}

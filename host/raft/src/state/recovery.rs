@@ -1,0 +1,135 @@
+//! What happens to the file before Raft starts on it.
+
+use crate::schema::records::{AppliedRecord, LogIdRecord, MembershipRecord, VoteRecord};
+use crate::schema::tables::{LOG, META, meta};
+use crate::state::apply::apply;
+use crate::state::change_feed::{Committed, Feed};
+use crate::state::initial_rows::InitialRows;
+use crate::storage::db::{Db, DbError, TxnError, get_meta, put_meta};
+use crate::storage::log_store::{entries, log_state};
+use crate::storage::snapshot;
+use openraft::EntryPayload;
+use redb::{Durability, ReadableTableMetadata};
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// Entries are applied again in portions of about this many bytes.
+const PORTION: usize = 4 << 20;
+
+/// Brings the rows up to date; answers those that the naming loop hears of, and tells the others to who follows them.
+pub(crate) fn recover(db: &Arc<Db>, node: u64, feed: &Feed) -> Result<InitialRows, DbError> {
+    catch_up(db, node)?;
+    feed.seed(db)?;
+    InitialRows::read(db, feed)
+}
+
+/// Applies what the log holds and the rows lack, as far as it is known to be committed.
+///
+/// Raft does the same when it starts, but tells the naming loop of it through the channel, which nobody
+/// reads before `open` has returned. Doing it here makes the rule for the caller simple: the rows that
+/// `open` answers hold every acknowledged write, and the channel brings all that comes later.
+pub(crate) fn catch_up(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
+    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let next = applied.last.map_or(0, |last| last.index + 1);
+    if let Some(end) = committed(db, node, &applied, next)? {
+        apply_until(db, end)?;
+    }
+    Ok(())
+}
+
+/// Repairs a log that was purged beyond the rows, as older releases left it when a snapshot failed to install.
+///
+/// The member stops claiming the missing entries, so the leader sends them again. That is safe: it needed the snapshot, so a
+/// majority had committed the snapshot's last entry without it. Entries after the gap are different, as it may have acknowledged
+/// them: then the file is corrupt.
+pub(crate) fn close_gap(db: &Db, node: u64) -> Result<(), DbError> {
+    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let Some(purged) = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::PURGED))? else { return Ok(()) };
+    let applied_index = applied.last.map(|last| last.index);
+    if Some(purged.index) <= applied_index {
+        return Ok(());
+    }
+    db.write(Durability::Immediate, |txn| {
+        if !txn.open_table(LOG)?.is_empty()? || applied.membership.membership().is_only_voter(node) {
+            return Err(TxnError::Corrupt(format!(
+                "entries up to {} are neither in the log nor in the rows",
+                purged.index
+            )));
+        }
+        for key in [meta::PURGED, meta::COMMITTED] {
+            match applied.last {
+                Some(last) => put_meta(txn, key, &last)?,
+                None => drop(txn.open_table(META)?.remove(key)?),
+            }
+        }
+        snapshot::forget(txn)
+    })?;
+    tracing::warn!(
+        purged = purged.index,
+        applied = applied_index,
+        "a snapshot was not installed; fetching it again"
+    );
+    Ok(())
+}
+
+/// A leader among others that starts again has forgotten what it was doing, and perhaps more than it knows: it has to be
+/// elected anew. (openraft would have it go on in its term, and name new entries as it may have named others.)
+pub(crate) fn step_down(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
+    let vote: Option<VoteRecord> = db.read(|txn| get_meta(txn, meta::VOTE))?;
+    let Some(vote) = vote.filter(|vote| vote.is_leadership_of(node)) else { return Ok(()) };
+    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let next = applied.last.map_or(0, |last| last.index + 1);
+    if memberships(db, &applied, next)?.iter().all(|membership| membership.is_only_voter(node)) {
+        return Ok(());
+    }
+    db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote.given_up()))
+}
+
+/// Applies what the rows lack of the log, up to entry `end`. Answers what changed.
+pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<Committed>, DbError> {
+    let mut committed = Vec::new();
+    let mut next = applied_index(db)?.map_or(0, |last| last + 1);
+    while next <= end {
+        let range = (Bound::Included(next), Bound::Included(end));
+        let portion = db.read(|txn| entries(txn, range, PORTION))?;
+        let Some(last) = portion.last().map(|entry| entry.log_id.index) else { break };
+        tracing::info!(from = next, to = last, "applying log entries again");
+        committed.extend(apply(db, portion, &|_| true)?.committed);
+        next = last + 1;
+    }
+    Ok(committed)
+}
+
+/// Index of the last entry in the rows.
+pub(crate) fn applied_index(db: &Db) -> Result<Option<u64>, DbError> {
+    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    Ok(applied.last.map(|last| last.index))
+}
+
+/// The last entry that is known to be committed.
+///
+/// Where this node alone votes, that is the last one in its log: durable here is durable in the majority.
+fn committed(db: &Arc<Db>, node: u64, applied: &AppliedRecord, next: u64) -> Result<Option<u64>, DbError> {
+    let known = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))?.map(|id| id.index);
+    let memberships = memberships(db, applied, next)?;
+    let alone = memberships.iter().all(|membership| membership.is_only_voter(node));
+    if memberships.is_empty() || !alone {
+        return Ok(known);
+    }
+    Ok(db.read(log_state)?.last_log_id.map(|id| id.index))
+}
+
+/// Every membership that may be in force: the applied one, and those of entries that are not applied yet.
+fn memberships(db: &Arc<Db>, applied: &AppliedRecord, next: u64) -> Result<Vec<MembershipRecord>, DbError> {
+    let mut found = Vec::new();
+    if *applied.membership.membership() != MembershipRecord::default() {
+        found.push(applied.membership.membership().clone());
+    }
+    let range = (Bound::Included(next), Bound::Unbounded);
+    for entry in db.read(|txn| entries(txn, range, usize::MAX))? {
+        if let EntryPayload::Membership(membership) = &entry.payload {
+            found.push(membership.into());
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,38 @@
+//! Reads content that is stored in chunks. Whoever reads rows from outside the store gets it whole, as [`Row::Text`].
+
+use crate::storage::db::TxnError;
+use crate::storage::rows::{self, LatestRows};
+use crate::storage::write_back::Waiting;
+use muster_core::persist::{Change, Row, RowKey, Rows};
+use redb::ReadTransaction;
+
+/// Returns the row `key`, with its chunks joined.
+pub(crate) fn joined_row(rows: &LatestRows<'_>, key: &RowKey) -> Result<Option<Row>, TxnError> {
+    let row = Rows::get(rows, key)?;
+    let Some(Row::Chunked(chunks)) = row else { return Ok(row) };
+    match chunks.join(|chunk| Rows::get(rows, chunk))? {
+        Some(text) => Ok(Some(Row::Text(text))),
+        None => Err(TxnError::Corrupt(format!("row {key:?} lacks a chunk of its content"))),
+    }
+}
+
+/// [`rows::each`], with chunks joined.
+pub(crate) fn each_joined<E>(
+    txn: &ReadTransaction,
+    mut see: impl FnMut(&Change) -> Result<(), E>,
+) -> Result<Result<(), E>, TxnError> {
+    let settled = Waiting::default();
+    let all = LatestRows::new(&settled, txn)?;
+    // The outer error is one of reading, the inner one that of `see`.
+    let seen = rows::each(txn, |change| match &change.row {
+        Some(Row::Chunked(_)) => {
+            let row = joined_row(&all, &change.key).map_err(Err)?;
+            see(&Change { key: change.key.clone(), row }).map_err(Ok)
+        }
+        _ => see(change).map_err(Ok),
+    });
+    match seen? {
+        Ok(()) => Ok(Ok(())),
+        Err(refused) => refused.map(Err),
+    }
+}

@@ -1,0 +1,255 @@
+//! The file: opening it, one transaction at a time, closing it.
+//!
+//! **The prefix rule**, on which everything else rests: transactions are strictly one after the other, and
+//! what a crash leaves in the file is the state after *some* transaction, not before the last one that was
+//! committed as [`Durability::Immediate`]. Log and rows are in the same file, so a transaction that need not
+//! be durable by itself may be committed as [`Durability::None`], which costs no fsync: after a crash it is
+//! either there or cleanly missing together with everything that came later.
+
+mod flush;
+mod open;
+
+use crate::schema::tables::meta;
+use crate::storage::corruption_marker::CorruptionFlag;
+pub(crate) use crate::storage::db_error::{DbError, TxnError};
+use crate::storage::file::CommitCounter;
+pub(crate) use crate::storage::json_values::{Txn, decode, encode, get_meta, put_meta};
+use crate::storage::snapshot_files::Copies;
+use crate::storage::write_back::Late;
+use redb::{Database, Durability, ReadTransaction, ReadableDatabase, WriteTransaction};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+/// Bytes of the file kept in memory, each of which takes nearly two there. Rows are read from it when they change and at a
+/// start, no query does: redb's own default of 1 GiB would only grow with the file. A transaction may change half of it; of a
+/// larger one redb writes each page twice. That is enough for most of what [`late`](crate::storage::write_back) lets wait.
+///
+/// Unit tests have no cache, so that their small files are read from the disk, as large ones are.
+const CACHE: usize = if cfg!(test) { 0 } else { 16 << 20 };
+
+/// The open file, shared by the log, the rows and the snapshots.
+#[derive(Debug)]
+pub(crate) struct Db {
+    path: PathBuf,
+    copies: Copies,
+    /// Which file that is; another one of this name is not ours. None where it is no file of the system's.
+    file: Mutex<Option<FileId>>,
+    /// none once closed
+    database: RwLock<Option<Database>>,
+    corruption: CorruptionFlag,
+    /// `None` once closed, and if the file is only inspected
+    commit_counter: Mutex<Option<CommitCounter>>,
+    /// commands in quarantine, as they were last counted
+    quarantined: AtomicU64,
+    /// what rows of the file are about to become
+    late: Late,
+}
+
+impl Db {
+    pub(crate) fn corruption(&self) -> &CorruptionFlag {
+        &self.corruption
+    }
+
+    /// Fails once corruption has been found.
+    fn ensure_intact(&self) -> Result<(), DbError> {
+        match self.corruption.get() {
+            Some(reason) => Err(DbError::Corrupt { path: self.path.clone(), reason: reason.to_string() }),
+            None => Ok(()),
+        }
+    }
+
+    fn commit_counter(&self) -> MutexGuard<'_, Option<CommitCounter>> {
+        self.commit_counter.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the file is still the one that is found under its name. What is written to one that was deleted is lost
+    /// with the process.
+    pub(crate) fn is_in_place(&self) -> bool {
+        let file = *self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(file) = file else { return true };
+        match FileId::of(&self.path) {
+            Ok(found) => found == file,
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        }
+    }
+
+    /// Runs `work` in a write transaction and commits it; nothing is written when it fails.
+    pub(crate) fn write<T>(
+        &self,
+        durability: Durability,
+        work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        self.settle()?;
+        self.write_file(durability, work)
+    }
+
+    /// [`Db::write`] for what has nothing to do with rows, some of which may be late.
+    pub(crate) fn write_file<T>(
+        &self,
+        durability: Durability,
+        work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        self.with(|database| {
+            let mut txn = database.begin_write()?;
+            txn.set_durability(durability)?;
+            let value = work(&txn)?;
+            let number =
+                matches!(durability, Durability::Immediate).then(|| count_commit(&txn)).transpose()?;
+            txn.commit()?;
+            if let Some((counter, number)) = self.commit_counter().as_mut().zip(number)
+                && let Err(error) = counter.advance(number)
+            {
+                tracing::debug!(%error, "failed to update the commit counter");
+            }
+            Ok(value)
+        })
+    }
+
+    /// Runs `work` on the state after the last commit.
+    pub(crate) fn read<T>(
+        &self,
+        work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        self.settle()?;
+        self.read_file(work)
+    }
+
+    /// [`Db::read`] for what has nothing to do with rows, some of which may be late.
+    pub(crate) fn read_file<T>(
+        &self,
+        work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        self.with(|database| work(&database.begin_read()?))
+    }
+
+    /// A view of the state after the last commit, which later commits do not change.
+    pub(crate) fn view(self: &Arc<Self>) -> Result<View, DbError> {
+        self.settle()?;
+        let txn = self.with(|database| Ok(database.begin_read()?))?;
+        Ok(View { db: self.clone(), txn })
+    }
+
+    /// Runs `work` while nobody else reads or writes.
+    pub(crate) fn alone<T>(
+        &self,
+        work: impl FnOnce(&mut Database) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        match &mut *database {
+            Some(database) => work(database).map_err(|error| self.name(error)),
+            None => Err(DbError::Closed { path: self.path_text() }),
+        }
+    }
+
+    /// Length of the file; 0 where it cannot be told.
+    pub(crate) fn bytes(&self) -> u64 {
+        std::fs::metadata(&self.path).map_or(0, |file| file.len())
+    }
+
+    /// Makes everything durable and closes the file. Later calls fail, running ones are waited for.
+    pub(crate) fn close(&self) -> Result<(), DbError> {
+        let settled = self.settle();
+        self.late.forget(&self.turn());
+        let database = self.database.write().unwrap_or_else(PoisonError::into_inner).take();
+        let closed = database.map_or(Ok(()), Database::close).map_err(|error| self.name(error.into()));
+        self.commit_counter().take();
+        // A corrupt file takes no writes, which has been reported.
+        if self.corruption.get().is_some() { Ok(()) } else { closed.and(settled) }
+    }
+
+    /// The snapshots of the file.
+    pub(crate) fn copies(&self) -> &Copies {
+        &self.copies
+    }
+
+    pub(crate) fn quarantined(&self) -> u64 {
+        self.quarantined.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_quarantined(&self, count: u64) {
+        self.quarantined.store(count, Ordering::Relaxed);
+    }
+
+    fn with<T>(&self, work: impl FnOnce(&Database) -> Result<T, TxnError>) -> Result<T, DbError> {
+        self.ensure_intact()?;
+        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        match &*database {
+            Some(database) => work(database).map_err(|error| self.name(error)),
+            None => Err(DbError::Closed { path: self.path_text() }),
+        }
+    }
+
+    /// Adds the name of the file to `error`. Every failed transaction passes here, so this is where corruption is recorded.
+    pub(crate) fn name(&self, error: TxnError) -> DbError {
+        let path = self.path_text();
+        let error = match error {
+            TxnError::Redb(source) => DbError::Redb { path, source },
+            TxnError::Undecodable { what, reason } => DbError::Undecodable { path, what, reason },
+            TxnError::Corrupt(reason) => {
+                self.corruption.raise(&reason);
+                DbError::Corrupt { path: self.path.clone(), reason }
+            }
+        };
+        // A damaged page reaches redb as an I/O error.
+        self.ensure_intact().err().unwrap_or(error)
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn path_text(&self) -> String {
+        self.path.display().to_string()
+    }
+}
+
+/// Counts the durable commit that `txn` is about to become, and returns its number.
+fn count_commit(txn: &WriteTransaction) -> Result<u64, TxnError> {
+    let number = get_meta::<u64>(txn, meta::COMMITS)?.unwrap_or(0) + 1;
+    put_meta(txn, meta::COMMITS, &number)?;
+    Ok(number)
+}
+
+/// Which file it is, whatever it is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FileId {
+    device: u64,
+    inode: u64,
+}
+
+impl FileId {
+    fn of(path: &Path) -> io::Result<Self> {
+        let metadata = std::fs::metadata(path)?;
+        Ok(Self { device: metadata.dev(), inode: metadata.ino() })
+    }
+}
+
+/// The state at one moment.
+#[derive(Debug)]
+pub(crate) struct View {
+    db: Arc<Db>,
+    txn: ReadTransaction,
+}
+
+impl View {
+    pub(crate) fn read<T>(
+        &self,
+        work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        self.db.ensure_intact()?;
+        work(&self.txn).map_err(|error| self.db.name(error))
+    }
+}
+
+/// Runs `work`, which waits for the disk, on a thread that may.
+pub(crate) async fn blocking<T: Send + 'static>(
+    db: &Arc<Db>,
+    work: impl FnOnce(&Arc<Db>) -> Result<T, DbError> + Send + 'static,
+) -> Result<T, DbError> {
+    let shared = db.clone();
+    let done = tokio::task::spawn_blocking(move || work(&shared)).await;
+    done.unwrap_or_else(|error| Err(DbError::Interrupted { path: db.path_text(), reason: error.to_string() }))
+}

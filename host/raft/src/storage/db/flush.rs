@@ -1,0 +1,182 @@
+//! The rows, some of which are late: reading them all the same, and writing them.
+
+use super::{Db, DbError, TxnError, put_meta};
+use crate::schema::tables::{ROWS, meta, numbered};
+use crate::storage::checksum;
+use crate::storage::rows::{self, FileRows, LatestRows};
+use crate::storage::write_back::{Applying, Layer, Turn};
+use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
+use std::ops::Bound;
+
+impl Db {
+    /// Runs `work` on all rows as they are.
+    pub(crate) fn rows<T>(
+        &self,
+        work: impl FnOnce(&LatestRows<'_>) -> Result<T, TxnError>,
+    ) -> Result<T, DbError> {
+        let waiting = self.late.waiting();
+        self.read_file(|txn| work(&LatestRows::new(&waiting, txn)?))
+    }
+
+    /// The row under `key`, verified and still encoded.
+    pub(crate) fn row(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DbError> {
+        self.ensure_intact()?;
+        let waiting = self.late.waiting();
+        if let Some(found) = waiting.rows.get(key) {
+            return Ok(found.clone());
+        }
+        // What does not wait now is in this view, and whoever has rows to add need not wait for the disk.
+        let txn = self.with(|database| Ok(database.begin_read()?))?;
+        drop(waiting);
+        let read = || {
+            let stored = txn.open_table(ROWS)?.get(key)?;
+            stored.map(|stored| rows::payload(key, stored.value()).map(<[u8]>::to_vec)).transpose()
+        };
+        read().map_err(|error| self.name(error))
+    }
+
+    /// Waits until nobody else applies entries.
+    pub(crate) fn turn(&self) -> Turn<'_> {
+        self.late.turn()
+    }
+
+    /// Takes over what entries have left. Where that is much it is written, together with all that waits.
+    pub(crate) fn apply(&self, turn: &Turn<'_>, new: Applying) -> Result<(), DbError> {
+        match self.late.add(turn, new) {
+            Some(much) => self.write_late(turn, Some(much), |_| Ok(())),
+            None => Ok(()),
+        }
+    }
+
+    /// Writes all that waits, then `new`, and does what has to come with it, in one transaction. Where that fails, `new` was
+    /// never there.
+    pub(crate) fn write_late(
+        &self,
+        turn: &Turn<'_>,
+        new: Option<Applying>,
+        also: impl FnOnce(&WriteTransaction) -> Result<(), TxnError>,
+    ) -> Result<(), DbError> {
+        let waiting = self.late.waiting();
+        self.write_file(Durability::None, |txn| {
+            put(txn, [&waiting.rows].into_iter().chain(new.as_ref().map(|new| &new.rows)))?;
+            let applied = new.as_ref().map(|new| &new.applied).or(waiting.applied.as_ref());
+            applied.map_or(Ok(()), |applied| put_meta(txn, meta::APPLIED, applied))?;
+            also(txn)
+        })?;
+        drop(waiting);
+        self.late.forget(turn);
+        Ok(())
+    }
+
+    /// To be told whether the disk is short of room: then no row may be late, as there may be no room for it later. Answers
+    /// whether those that are have to be [settled](Db::settle) now.
+    pub(crate) fn hurry(&self, is_short: bool) -> bool {
+        self.late.hurry(is_short)
+    }
+
+    /// Writes what waits: for whoever looks at rows in the file.
+    pub(crate) fn settle(&self) -> Result<(), DbError> {
+        let waits = || self.late.waiting().applied.is_some();
+        if !waits() {
+            return Ok(());
+        }
+        let turn = self.turn();
+        // Somebody else may have done it meanwhile.
+        if waits() { self.write_late(&turn, None, |_| Ok(())) } else { Ok(()) }
+    }
+}
+
+/// Writes layers, of which the later one counts. In one pass: a second one would come to pages that have left the cache.
+fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a Layer>) -> Result<(), TxnError> {
+    let mut all: Vec<_> = layers.flatten().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
+    all.sort_by_key(|(key, _)| *key);
+    let mut file = txn.open_table(ROWS)?;
+    let kind = |(key, value): &LateRow<'_>| value.and(numbered(key));
+    for run in all.chunk_by(|one, next| kind(one).is_some() && kind(one) == kind(next)) {
+        let done = append(&mut file, run)?;
+        run[done..].iter().try_for_each(|(key, value)| rows::put(&mut file, key, *value))?;
+    }
+    Ok(())
+}
+
+/// A key, and what its row becomes.
+type LateRow<'a> = (&'a [u8], Option<&'a [u8]>);
+
+/// Writes rows for as long as they are new and neighbours, and answers how many. That fills whole pages; one row after the other
+/// leaves each half empty.
+fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnError> {
+    let [(first, _), _, ..] = run else { return Ok(0) };
+    let (mut gap, mut done) = (file.lower_bound_mut(Bound::Included(first))?, 0);
+    while let Some((key, Some(value))) = run.get(done) {
+        match gap.insert_before(key, checksum::attach(key, value).as_slice()) {
+            Err(CursorError::UnorderedKey) => break,
+            inserted => inserted.map_err(redb::Error::from)?,
+        }
+        done += 1;
+    }
+    gap.close()?;
+    Ok(done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema::tables::row_key;
+    use crate::storage::db::Txn;
+    use muster_core::persist::RowKey;
+    use rand::prelude::*;
+    use redb::ReadableTableMetadata;
+    use std::sync::Arc;
+
+    #[test]
+    fn late_rows_are_seen_and_come_to_the_file_with_what_they_contain() {
+        let folder = tempfile::tempdir().unwrap();
+        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1)).unwrap();
+        let db = Arc::new(db);
+        let in_file = |txn: &redb::ReadTransaction| {
+            let row = txn.open_table(ROWS)?.get(b"key".as_slice())?.map(|value| value.value().to_vec());
+            Ok((row, txn.meta(meta::APPLIED)?.is_some()))
+        };
+        let change = |value: Option<&[u8]>| {
+            let rows = Layer::from([(b"key".to_vec(), value.map(<[u8]>::to_vec))]);
+            db.apply(&db.turn(), Applying { rows, ..Applying::default() }).unwrap();
+        };
+        change(Some(b"1"));
+        assert_eq!(db.row(b"key").unwrap().unwrap(), b"1");
+        assert_eq!(db.read_file(in_file).unwrap(), (None, false));
+        assert_eq!(db.read(in_file).unwrap(), (Some(checksum::attach(b"key", b"1")), true));
+        change(None);
+        assert_eq!(db.row(b"key").unwrap(), None);
+        assert_eq!(db.view().unwrap().read(in_file).unwrap(), (None, true));
+        change(Some(&[2; 4 << 20]));
+        assert!(db.read_file(in_file).unwrap().0.is_some(), "what is much does not wait");
+    }
+
+    #[test]
+    fn the_file_has_what_the_last_layer_says_whether_rows_are_new_neighbours_or_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let (db, _) = Db::open(&folder.path().join("muster.redb"), Some(1)).unwrap();
+        let kinds =
+            [RowKey::PastText, RowKey::PastPlace, |number: u64| RowKey::Namespace(number.to_string())];
+        let (mut random, mut wanted) = (StdRng::seed_from_u64(1), Layer::new());
+        for round in 0..60 {
+            let mut layers = [Layer::new(), Layer::new()];
+            for run in 0..6 {
+                let first = random.random_range(0..200) + round * 20;
+                let (kind, stays) = (kinds[random.random_range(0..3)], random.random_bool(0.8));
+                for number in first..first + random.random_range(1..50) {
+                    let value = stays.then(|| vec![random.random(); 1 << random.random_range(0..14)]);
+                    layers[run % 2].insert(row_key(&kind(number)), value);
+                }
+            }
+            db.write_file(Durability::None, |txn| put(txn, layers.iter())).unwrap();
+            wanted.extend(layers.into_iter().flatten());
+            assert!(wanted.iter().all(|(key, value)| db.row(key).unwrap() == *value), "round {round}");
+        }
+        // A snapshot begins with this number.
+        let count = db.read(|txn| Ok(txn.open_table(ROWS)?.len()?)).unwrap();
+        assert_eq!(count, wanted.values().flatten().count() as u64);
+        db.close().unwrap();
+        Db::open(db.path(), Some(1)).unwrap();
+    }
+}

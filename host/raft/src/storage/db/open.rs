@@ -1,0 +1,180 @@
+//! Opens the data file: verifies it, and checks its format and owner.
+
+use super::{CACHE, Db, FileId, get_meta, put_meta};
+use crate::error::{OpenError, guarded};
+use crate::schema::tables::{self, FORMAT, META, meta};
+use crate::space::free_space::Room;
+use crate::storage::corruption_marker::{self, CorruptionFlag};
+use crate::storage::file::{CommitCounter, DataFile, empty_unfinished, sync_parent};
+use crate::storage::snapshot_files::Copies;
+use crate::storage::write_back::Late;
+use redb::{Database, Durability, StorageBackend, TableHandle};
+use std::path::Path;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Mutex, PoisonError, RwLock};
+
+/// Size above which verifying a file takes long enough (about 50 ms) to log its progress.
+const LOG_PROGRESS_ABOVE: u64 = 16 << 20;
+
+/// Ids that are drawn are below this, so that every reader of JSON keeps all their digits.
+const NODE_IDS: u64 = 1 << 53;
+
+impl Db {
+    /// Opens the file at `path`, or creates it. All page checksums are verified before anything is read or written.
+    ///
+    /// Returns the id of its owner, which must be `node` if that is given.
+    pub(crate) fn open(path: &Path, node: Option<u64>) -> Result<(Self, u64), OpenError> {
+        let failed = |source| OpenError::Io { path: path.to_owned(), source };
+        if file_size(path) == 0 {
+            corruption_marker::forget(path).map_err(failed)?;
+        } else if let Some(reason) = corruption_marker::recorded(path).map_err(failed)? {
+            return Err(OpenError::Corrupt { path: path.to_owned(), reason });
+        }
+        empty_unfinished(path).map_err(failed)?;
+        let corruption = CorruptionFlag::persistent(path);
+        let database = open_database(path, &corruption)?;
+        // Also for an old file: its creator may have been killed just before this.
+        sync_parent(path).map_err(failed)?;
+        let db = Self {
+            file: Mutex::new(FileId::of(path).ok()),
+            late: Late::within(Room::of(path).map_or(0, Room::reserve)),
+            ..Self::new(path, database, corruption)
+        };
+        db.check_last_commit()?;
+        match CommitCounter::create(path) {
+            Ok(counter) => *db.commit_counter() = Some(counter),
+            Err(error) => tracing::warn!(%error, "failed to create the commit counter"),
+        }
+        db.copies.discard_incoming();
+        let node = db.check_format(node)?;
+        Ok((db, node))
+    }
+
+    /// Opens the file again after it failed: redb accepts nothing more after an I/O error.
+    pub(crate) fn reopen(&self) -> Result<(), OpenError> {
+        self.ensure_intact()?;
+        if !self.is_in_place() {
+            return Err(OpenError::Gone { path: self.path.clone() });
+        }
+        let turn = self.turn();
+        // The file may lack what they are the continuation of.
+        self.late.forget(&turn);
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        // first: it holds the lock of the file
+        drop(database.take());
+        let opened = open_database(&self.path, &self.corruption).map(|opened| *database = Some(opened));
+        drop(database);
+        opened.and_then(|()| self.check_last_commit()).inspect_err(|error| {
+            if let OpenError::Corrupt { reason, .. } = error {
+                self.corruption.raise(reason);
+            }
+        })?;
+        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = FileId::of(&self.path).ok();
+        self.copies.discard_incoming();
+        Ok(())
+    }
+
+    /// Opens and verifies the Muster file that `backend` holds, and writes nothing beside it. Returns the id of its owner.
+    pub(crate) fn over(path: &Path, backend: impl StorageBackend) -> Result<(Self, u64), OpenError> {
+        let database = Database::builder()
+            .set_cache_size(CACHE)
+            .set_check_integrity_on_open(true)
+            .create_with_backend(backend)
+            .map_err(|error| OpenError::from_redb(path, error))?;
+        let db = Self::new(path, database, CorruptionFlag::default());
+        if !db.has_tables()? {
+            let reason = "a database, but of another program".to_owned();
+            return Err(OpenError::Corrupt { path: path.to_owned(), reason });
+        }
+        db.check_last_commit()?;
+        let node = db.check_format(None)?;
+        Ok((db, node))
+    }
+
+    fn new(path: &Path, database: Database, corruption: CorruptionFlag) -> Self {
+        Self {
+            path: path.to_owned(),
+            copies: Copies::beside(path),
+            file: Mutex::new(None),
+            database: RwLock::new(Some(database)),
+            corruption,
+            commit_counter: Mutex::new(None),
+            quarantined: AtomicU64::new(0),
+            late: Late::within(0),
+        }
+    }
+
+    fn has_tables(&self) -> Result<bool, OpenError> {
+        Ok(self.read_file(|txn| Ok(txn.list_tables()?.any(|table| table.name() == META.name())))?)
+    }
+
+    /// Fails if redb has rolled back a commit that was complete. It rolls back one at most.
+    fn check_last_commit(&self) -> Result<(), OpenError> {
+        let Some(counted) = CommitCounter::read(&self.path) else { return Ok(()) };
+        if !self.has_tables()? {
+            return Ok(());
+        }
+        let found: Option<u64> = self.read_file(|txn| get_meta(txn, meta::COMMITS))?;
+        if found.is_none_or(|found| found + 1 != counted) {
+            return Ok(());
+        }
+        let counter = CommitCounter::path(&self.path);
+        let reason = format!("its last commit, which {} records as complete, is lost", counter.display());
+        Err(OpenError::Corrupt { path: self.path.clone(), reason })
+    }
+
+    /// Initializes a new file, raises the format of an old one, and refuses one that is not ours to use. Returns its owner.
+    fn check_format(&self, wanted: Option<u64>) -> Result<u64, OpenError> {
+        let new = wanted.unwrap_or_else(|| rand::random_range(1..NODE_IDS));
+        let (format, node): (u32, u64) = self.write(Durability::Immediate, |txn| {
+            txn.open_table(tables::LOG)?;
+            txn.open_table(tables::ROWS)?;
+            txn.open_table(tables::SNAPSHOT)?;
+            txn.open_table(tables::QUARANTINE)?;
+            if let Some(format) = get_meta(txn, meta::FORMAT)? {
+                return Ok((format, get_meta(txn, meta::NODE)?.unwrap_or(new)));
+            }
+            put_meta(txn, meta::FORMAT, &FORMAT)?;
+            put_meta(txn, meta::NODE, &new)?;
+            Ok((FORMAT, new))
+        })?;
+        let path = self.path.clone();
+        if format > FORMAT {
+            return Err(OpenError::Newer { path, found: format, supported: FORMAT });
+        }
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != node) {
+            return Err(OpenError::OtherNode { path, found: node, wanted });
+        }
+        if format < FORMAT {
+            self.write(Durability::Immediate, |txn| {
+                put_meta(txn, meta::FORMAT, &FORMAT)?;
+                put_meta(txn, meta::MIGRATING, &true)
+            })?;
+        }
+        Ok(node)
+    }
+}
+
+/// Opens the file and verifies the checksums of all its pages.
+fn open_database(path: &Path, corruption: &CorruptionFlag) -> Result<Database, OpenError> {
+    let refused = |error| OpenError::from_redb(path, error);
+    let flag = corruption.clone();
+    let file = DataFile::open(path, Box::new(move |reason| flag.raise(reason))).map_err(refused)?;
+    let bytes = file_size(path);
+    let is_large = bytes > LOG_PROGRESS_ABOVE;
+    let mut builder = Database::builder();
+    builder.set_cache_size(CACHE).set_check_integrity_on_open(true).set_repair_callback(move |session| {
+        if is_large {
+            tracing::info!(bytes, percent = (session.progress() * 100.0).round(), "verifying the data file");
+        }
+    });
+    let database = guarded(path, || builder.create_with_backend(file).map_err(refused))?;
+    if is_large {
+        tracing::info!(bytes, "verified the data file");
+    }
+    Ok(database)
+}
+
+fn file_size(path: &Path) -> u64 {
+    std::fs::metadata(path).map_or(0, |file| file.len())
+}

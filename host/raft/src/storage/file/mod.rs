@@ -1,0 +1,47 @@
+//! The bytes of a data file, as redb asks for them.
+
+mod commit_counter;
+mod data_file;
+mod incomplete;
+mod overlay;
+mod page_checksums;
+
+pub(crate) use commit_counter::CommitCounter;
+pub(crate) use data_file::DataFile;
+pub use data_file::fsyncs;
+pub(crate) use incomplete::empty_unfinished;
+pub(crate) use overlay::Overlay;
+
+use crate::space::free_space::folder;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Returns `path` with `.suffix` appended.
+pub(crate) fn sibling(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".{suffix}"));
+    name.into()
+}
+
+/// Syncs the directory that contains `path`, which makes its creation or renaming durable.
+pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(folder(path))?.sync_all()
+}
+
+/// Bytes that are kept as a whole when one of them changes. A power of two, and no more than redb's own page.
+const PAGE: usize = 4_096;
+
+/// The pieces of `offset..offset + len`, none of which crosses a page: page, place in it, place in the whole, length.
+fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize, usize)> {
+    let mut done = 0;
+    std::iter::from_fn(move || {
+        let at = offset + done as u64;
+        // less than a page
+        let within = usize::try_from(at % PAGE as u64).unwrap_or(0);
+        let length = (PAGE - within).min(len - done);
+        let piece = (at / PAGE as u64, within, done, length);
+        done += length;
+        (length > 0).then_some(piece)
+    })
+}

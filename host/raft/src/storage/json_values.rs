@@ -1,0 +1,57 @@
+//! What is stored as JSON: writing it, reading it, and the rows of `meta`.
+
+use crate::schema::tables::META;
+use crate::storage::db_error::TxnError;
+use redb::{ReadTransaction, ReadableTable, WriteTransaction};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A table in which rows of `meta` can be read: of a read or of a write transaction.
+pub(crate) trait Txn {
+    /// The bytes under `key`.
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, TxnError>;
+}
+
+impl Txn for WriteTransaction {
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, TxnError> {
+        Ok(self.open_table(META)?.get(key)?.map(|value| value.value().to_vec()))
+    }
+}
+
+impl Txn for ReadTransaction {
+    fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, TxnError> {
+        Ok(self.open_table(META)?.get(key)?.map(|value| value.value().to_vec()))
+    }
+}
+
+/// The record under `key` of [`META`].
+pub(crate) fn get_meta<T: DeserializeOwned>(txn: &impl Txn, key: &str) -> Result<Option<T>, TxnError> {
+    let bytes = txn.meta(key)?;
+    bytes.map(|bytes| decode(&bytes, || format!("meta/{key}"))).transpose()
+}
+
+/// Writes the record under `key` of [`META`].
+pub(crate) fn put_meta<T: Serialize>(txn: &WriteTransaction, key: &str, record: &T) -> Result<(), TxnError> {
+    let bytes = encode(record, || format!("meta/{key}"))?;
+    txn.open_table(META)?.insert(key, bytes.as_slice())?;
+    Ok(())
+}
+
+/// Reads JSON; `what` names the row in the error.
+pub(crate) fn decode<T: DeserializeOwned>(
+    bytes: &[u8],
+    what: impl FnOnce() -> String,
+) -> Result<T, TxnError> {
+    // Checked once as a whole, which is quicker than string by string.
+    let text = std::str::from_utf8(bytes).map_err(serde::de::Error::custom);
+    text.and_then(serde_json::from_str).map_err(|error| TxnError::undecodable(what(), error))
+}
+
+/// Writes JSON; `what` names the row in the error.
+pub(crate) fn encode<T: Serialize>(record: &T, what: impl FnOnce() -> String) -> Result<Vec<u8>, TxnError> {
+    // Most rows are shorter than this, and thousands of them wait in memory.
+    let mut bytes = Vec::with_capacity(512);
+    serde_json::to_writer(&mut bytes, record).map_err(|error| TxnError::undecodable(what(), error))?;
+    bytes.shrink_to_fit();
+    Ok(bytes)
+}

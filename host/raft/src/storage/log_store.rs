@@ -1,0 +1,405 @@
+//! The log and the vote.
+//!
+//! Appended entries and votes are durable before openraft hears of it: each is one transaction with one
+//! fsync. Purging is not: the prefix rule (see [`db`](crate::storage::db)) makes sure that a purged entry is gone only
+//! together with what replaced it.
+//!
+//! The file's log is never purged beyond its rows. openraft asks for that while a snapshot is still being installed, which may
+//! fail. Such a purge only hides the entries from the running Raft; the transaction that installs the rows removes them.
+
+use crate::schema::records::{AppliedRecord, EntryRecord, LogIdRecord, VoteRecord};
+use crate::schema::tables::{LOG, meta};
+use crate::storage::checksum;
+use crate::storage::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
+use crate::storage::log_cache::Recent;
+use crate::types::{Entry, LogId, StorageError, StorageIOError, TypeConfig, Vote};
+use openraft::storage::{LogFlushed, RaftLogStorage};
+use openraft::{AnyError, LogState, OptionalSend, RaftLogReader};
+use redb::{Durability, ReadTransaction, ReadableTable, WriteTransaction};
+use std::collections::VecDeque;
+use std::fmt::Debug;
+use std::ops::{Bound, RangeBounds};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Entries are handed to replication in portions of about this many bytes: little enough for signs of life to get
+/// between them on a slow line.
+const PORTION: usize = 512 << 10;
+/// Bytes by which the log may outgrow its bound with each start.
+const UNMEASURED: u64 = 256 << 10;
+
+/// The log and the vote of this node. Clones are the same log.
+#[derive(Clone, Debug)]
+pub(crate) struct LogStore {
+    db: Arc<Db>,
+    /// Known to be committed, but not yet written. It goes along with the next append: alone it is not worth
+    /// a transaction, since all it saves is that a restarted member of a cluster waits for its leader before
+    /// it applies the newest entries again.
+    committed: Arc<Mutex<Option<LogIdRecord>>>,
+    /// the last entry that Raft has purged, which the file may still have
+    purged: Arc<Mutex<Option<LogId>>>,
+    /// since when the disk is waited for
+    writing: Arc<Mutex<Option<Instant>>>,
+    sizes: Arc<Sizes>,
+    /// whether they include the entries that were there before this
+    is_measured: Arc<AtomicBool>,
+    recent: Arc<Recent>,
+}
+
+impl LogStore {
+    pub(crate) fn new(db: Arc<Db>) -> Self {
+        Self {
+            db,
+            committed: Arc::default(),
+            purged: Arc::default(),
+            writing: Arc::default(),
+            sizes: Arc::default(),
+            is_measured: Arc::default(),
+            recent: Arc::default(),
+        }
+    }
+
+    /// Finds out, once, how large the log is that the file had. That reads all of it, so it is put off until it has grown by
+    /// [`UNMEASURED`]: it was within its bounds before.
+    pub(crate) async fn measure(&self) -> Result<(), DbError> {
+        if self.is_measured.load(Ordering::Relaxed) || self.sizes.after(None) < UNMEASURED {
+            return Ok(());
+        }
+        let sizes = blocking(&self.db, |db| {
+            db.read_file(|txn| {
+                let log = txn.open_table(LOG)?;
+                let size = |entry: Result<_, redb::StorageError>| {
+                    let (index, value): (redb::AccessGuard<'_, u64>, redb::AccessGuard<'_, &[u8]>) = entry?;
+                    Ok((index.value(), value.value().len()))
+                };
+                log.iter()?.map(size).collect::<Result<VecDeque<_>, TxnError>>()
+            })
+        });
+        self.sizes.prepend(sizes.await?);
+        self.is_measured.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// How large the log is.
+    pub(crate) fn sizes(&self) -> &Sizes {
+        &self.sizes
+    }
+
+    /// How long the disk has been waited for, if it is now.
+    pub(crate) fn writing_for(&self) -> Option<Duration> {
+        self.writing.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
+    }
+
+    /// Runs `work`, which Raft's task waits for.
+    async fn write<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError> + Send + 'static,
+    ) -> Result<T, DbError> {
+        let set = |since| *self.writing.lock().unwrap_or_else(PoisonError::into_inner) = since;
+        set(Some(Instant::now()));
+        let written = blocking(&self.db, move |db| db.write_file(Durability::Immediate, work)).await;
+        set(None);
+        written
+    }
+
+    fn unwritten_commit(&self) -> Option<LogIdRecord> {
+        *self.committed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn purged(&self) -> MutexGuard<'_, Option<LogId>> {
+        self.purged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn read_range(
+        &self,
+        range: (Bound<u64>, Bound<u64>),
+        most: usize,
+    ) -> Result<Vec<Entry>, StorageError> {
+        if let Some(recent) = self.recent.get(range, most) {
+            return Ok(recent);
+        }
+        let purged = self.purged().map(|id| id.index);
+        let hidden = purged.filter(|purged| (range.0, Bound::Unbounded).contains(purged));
+        let range = (hidden.map_or(range.0, Bound::Excluded), range.1);
+        let read = blocking(&self.db, move |db| db.read_file(|txn| entries(txn, range, most))).await;
+        read.map_err(|error| StorageIOError::read_logs(any(&error)).into())
+    }
+}
+
+impl RaftLogReader<TypeConfig> for LogStore {
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> Result<Vec<Entry>, StorageError> {
+        self.read_range((range.start_bound().cloned(), range.end_bound().cloned()), usize::MAX).await
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+        self.read_range((Bound::Included(start), Bound::Excluded(end)), PORTION).await
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+        let read = blocking(&self.db, |db| db.read_file(log_state)).await;
+        let state = read.map_err(|error| StorageIOError::read_logs(any(&error)))?;
+        let purged = *self.purged();
+        Ok(LogState {
+            last_purged_log_id: state.last_purged_log_id.max(purged),
+            last_log_id: state.last_log_id.max(purged),
+        })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+        let record = VoteRecord::from(vote);
+        let saved = self.write(move |txn| put_meta(txn, meta::VOTE, &record)).await;
+        saved.map_err(|error| StorageIOError::write_vote(any(&error)).into())
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
+        let read = blocking(&self.db, |db| db.read_file(|txn| get_meta::<VoteRecord>(txn, meta::VOTE))).await;
+        let vote = read.map_err(|error| StorageIOError::read_vote(any(&error)))?;
+        Ok(vote.map(Into::into))
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+        *self.committed.lock().unwrap_or_else(PoisonError::into_inner) = committed.map(Into::into);
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+        if let Some(committed) = self.unwritten_commit() {
+            return Ok(Some(committed.into()));
+        }
+        let read =
+            blocking(&self.db, |db| db.read_file(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))).await;
+        let committed = read.map_err(|error| StorageIOError::read_logs(any(&error)))?;
+        Ok(committed.map(Into::into))
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let committed = self.unwritten_commit();
+        let written = self.write(move |txn| insert(txn, entries, committed)).await;
+        let written = written.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        self.sizes.append(written.iter().map(|(entry, bytes)| (entry.log_id.index, *bytes)).collect());
+        self.recent.append(written);
+        callback.log_io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
+        let cut = move |txn: &WriteTransaction| {
+            txn.open_table(LOG)?.retain_in(since.index.., |_, _| false)?;
+            Ok(())
+        };
+        let done = self.write(cut).await;
+        done.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        self.sizes.truncate(since.index);
+        self.recent.truncate(since.index);
+        Ok(())
+    }
+
+    async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
+        let cut = move |txn: &WriteTransaction| {
+            let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+            let is_applied = applied.last.is_some_and(|last| last.index >= upto.index);
+            if is_applied { purge(txn, upto.into()) } else { Ok(()) }
+        };
+        // Not beside rows that are late: they are made again from these entries.
+        let done = blocking(&self.db, move |db| db.write(Durability::None, cut)).await;
+        done.map_err(|error| StorageIOError::write_logs(any(&error)))?;
+        *self.purged() = Some(upto);
+        self.sizes.purge(upto.index);
+        self.recent.purge(upto.index);
+        Ok(())
+    }
+}
+
+/// Index and bytes of each entry in the log, in order.
+#[derive(Debug, Default)]
+pub(crate) struct Sizes(Mutex<VecDeque<(u64, usize)>>);
+
+impl Sizes {
+    fn all(&self) -> MutexGuard<'_, VecDeque<(u64, usize)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes those of `found` that are before all that were appended.
+    fn prepend(&self, mut found: VecDeque<(u64, usize)>) {
+        let mut all = self.all();
+        found.retain(|(index, _)| all.front().is_none_or(|(first, _)| index < first));
+        found.append(&mut all);
+        *all = found;
+    }
+
+    fn append(&self, new: Vec<(u64, usize)>) {
+        let mut all = self.all();
+        if let Some((first, _)) = new.first() {
+            // an entry that is written again takes the place of the first one
+            let kept = all.partition_point(|(index, _)| index < first);
+            all.truncate(kept);
+        }
+        all.extend(new);
+    }
+
+    fn truncate(&self, since: u64) {
+        let mut all = self.all();
+        let kept = all.partition_point(|(index, _)| *index < since);
+        all.truncate(kept);
+    }
+
+    fn purge(&self, upto: u64) {
+        let mut all = self.all();
+        let gone = all.partition_point(|(index, _)| *index <= upto);
+        all.drain(..gone);
+    }
+
+    /// Bytes of the entries after `index`.
+    pub(crate) fn after(&self, index: Option<u64>) -> u64 {
+        let all = self.all();
+        let newer = all.iter().rev().take_while(|(entry, _)| Some(*entry) > index);
+        newer.map(|(_, bytes)| *bytes as u64).sum()
+    }
+
+    /// Up to which entry the log has to go, if what is left of the entries up to `end` is to be no more than `most`
+    /// bytes.
+    pub(crate) fn surplus(&self, end: u64, most: u64) -> Option<u64> {
+        let all = self.all();
+        let mut kept = 0;
+        let covered = all.iter().rev().filter(|(index, _)| *index <= end);
+        let mut surplus = covered.skip_while(|(_, bytes)| {
+            kept += *bytes as u64;
+            kept <= most
+        });
+        surplus.next().map(|(index, _)| *index)
+    }
+}
+
+/// Entries of `range`, as long as they fit into `most` bytes, but at least one.
+pub(crate) fn entries(
+    txn: &ReadTransaction,
+    range: (Bound<u64>, Bound<u64>),
+    most: usize,
+) -> Result<Vec<Entry>, TxnError> {
+    if is_empty(range) {
+        return Ok(Vec::new());
+    }
+    let mut entries = Vec::new();
+    let mut bytes = 0;
+    for entry in txn.open_table(LOG)?.range(range)? {
+        let (index, value) = entry?;
+        bytes += value.value().len();
+        if bytes > most && !entries.is_empty() {
+            break;
+        }
+        entries.push(entry_of(index.value(), value.value())?);
+    }
+    Ok(entries)
+}
+
+/// Verifies and decodes the value stored under `index`.
+pub(crate) fn entry_of(index: u64, stored: &[u8]) -> Result<Entry, TxnError> {
+    let name = || format!("log entry {index}");
+    let payload = checksum::verify(&index.to_le_bytes(), stored, name)?;
+    decode::<EntryRecord>(payload, name).map(Entry::from)
+}
+
+/// Removes the entries up to `upto`, which the rows of `txn` must contain.
+pub(crate) fn purge(txn: &WriteTransaction, upto: LogIdRecord) -> Result<(), TxnError> {
+    if get_meta::<LogIdRecord>(txn, meta::PURGED)?.is_none_or(|purged| purged.index < upto.index) {
+        put_meta(txn, meta::PURGED, &upto)?;
+    }
+    txn.open_table(LOG)?.retain_in(..=upto.index, |_, _| false)?;
+    Ok(())
+}
+
+/// What the log holds.
+pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, TxnError> {
+    let purged = get_meta::<LogIdRecord>(txn, meta::PURGED)?.map(LogId::from);
+    let last = match txn.open_table(LOG)?.last()? {
+        Some((index, value)) => Some(entry_of(index.value(), value.value())?.log_id),
+        None => purged,
+    };
+    Ok(LogState { last_purged_log_id: purged, last_log_id: last })
+}
+
+/// Answers the entries with their sizes.
+fn insert(
+    txn: &WriteTransaction,
+    entries: Vec<Entry>,
+    committed: Option<LogIdRecord>,
+) -> Result<Vec<(Entry, usize)>, TxnError> {
+    let mut log = txn.open_table(LOG)?;
+    let mut written = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let index = entry.log_id.index;
+        let bytes = encode(&EntryRecord::from(entry.clone()), || format!("log entry {index}"))?;
+        let bytes = checksum::attach(&index.to_le_bytes(), &bytes);
+        log.insert(index, bytes.as_slice())?;
+        written.push((entry, bytes.len()));
+    }
+    drop(log);
+    if let Some(committed) = committed {
+        put_meta(txn, meta::COMMITTED, &committed)?;
+    }
+    Ok(written)
+}
+
+/// redb takes a range that ends before it starts for a mistake.
+fn is_empty((start, end): (Bound<u64>, Bound<u64>)) -> bool {
+    let first = match start {
+        Bound::Included(first) => first,
+        Bound::Excluded(before) => before.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    match end {
+        Bound::Included(last) => last < first,
+        Bound::Excluded(after) => after <= first,
+        Bound::Unbounded => false,
+    }
+}
+
+fn any(error: &DbError) -> AnyError {
+    AnyError::new(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_knows_its_size_through_all_that_happens_to_it() {
+        let sizes = Sizes::default();
+        sizes.append((1..=10).map(|index| (index, 100)).collect());
+        assert_eq!((sizes.after(None), sizes.after(Some(7)), sizes.after(Some(10))), (1_000, 300, 0));
+        assert_eq!(
+            (sizes.surplus(8, 250), sizes.surplus(8, 800), sizes.surplus(0, 0)),
+            (Some(6), None, None)
+        );
+        sizes.truncate(9);
+        sizes.append(vec![(8, 50), (9, 50)]);
+        sizes.purge(3);
+        assert_eq!(sizes.after(None), 4 * 100 + 2 * 50);
+    }
+
+    #[test]
+    fn what_the_file_had_counts_once_beside_what_was_appended_meanwhile() {
+        let sizes = Sizes::default();
+        sizes.append(vec![(3, 1), (4, 1)]);
+        sizes.prepend((1..=3).map(|index| (index, 100)).collect());
+        assert_eq!((sizes.after(None), sizes.after(Some(2))), (202, 2));
+    }
+}

@@ -1,0 +1,58 @@
+//! Measures what the data file holds, and returns its unused pages to the file system.
+
+use crate::schema::records::SnapshotRecord;
+use crate::schema::tables::{LOG, ROWS, meta};
+use crate::storage::db::{Db, DbError, TxnError, get_meta};
+use redb::{CompactionError, Durability, ReadableTableMetadata};
+use std::os::unix::fs::MetadataExt;
+
+/// Bytes that a snapshot adds to each row.
+const ROW_FRAMING: u64 = 8;
+
+/// Sizes in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Contents {
+    /// a snapshot of the rows as they are
+    pub(crate) rows: u64,
+    pub(crate) log: u64,
+    /// the current snapshot
+    pub(crate) snapshot: u64,
+}
+
+impl Db {
+    /// Bytes that the file takes on the disk. It grows by doubling, and has holes where nothing was written yet.
+    pub(crate) fn disk_usage(&self) -> u64 {
+        std::fs::metadata(self.path()).map_or(0, |file| file.blocks() * 512)
+    }
+
+    /// Reads the whole file.
+    pub(crate) fn contents(&self) -> Result<Contents, DbError> {
+        self.read(|txn| {
+            let rows = txn.open_table(ROWS)?;
+            Ok(Contents {
+                rows: rows.stats()?.stored_bytes() + ROW_FRAMING * rows.len()?,
+                log: txn.open_table(LOG)?.stats()?.stored_bytes(),
+                snapshot: get_meta::<SnapshotRecord>(txn, meta::COPY)?.map_or(0, |record| record.bytes),
+            })
+        })
+    }
+
+    /// Bytes that the file takes on the disk and no page uses. Reads the whole file.
+    pub(crate) fn unused(&self) -> Result<u64, DbError> {
+        // Pages that a commit has dropped are free only after the next durable one.
+        self.write(Durability::Immediate, |_| Ok(()))?;
+        self.write(Durability::Immediate, |_| Ok(()))?;
+        let stats = self.write(Durability::None, |txn| Ok(txn.stats()?))?;
+        Ok(self.disk_usage().saturating_sub(stats.allocated_pages() * stats.page_size() as u64))
+    }
+
+    /// Moves pages to the front of the file and cuts off the rest. Nobody reads or writes meanwhile. Returns false if a backup or
+    /// a snapshot is reading the file.
+    pub(crate) fn compact(&self) -> Result<bool, DbError> {
+        self.alone(|database| match database.compact() {
+            Ok(_) => Ok(true),
+            Err(CompactionError::TransactionInProgress) => Ok(false),
+            Err(error) => Err(TxnError::from(error)),
+        })
+    }
+}

@@ -1,0 +1,219 @@
+//! Snapshots: a consistent copy of the rows, in a file of its own beside the data.
+//!
+//! A copy is made from a view of the data, row by row, so that writes go on meanwhile and its size is no matter for memory.
+//! The record in the data file says which copy is the current one; a copy of any other number is what a crash left, and goes
+//! with the next one. A copy that is missing, as where a folder was copied without it, is made again: nothing is in it that
+//! is not in the rows.
+//!
+//! Layout: `MUSTROW1`, the number of rows (u64), then for each row its key and its JSON, each after its length
+//! (u32). Numbers are little-endian. That is also what members send each other.
+//!
+//! The CRC-32 of the file is the last part of the snapshot's id, so that the receiver can verify it. Older releases treat the id
+//! as opaque and pass it on; the snapshots that they make have no checksum in theirs.
+
+use crate::schema::records::{AppliedRecord, SnapshotRecord};
+use crate::schema::tables::{META, ROWS, SNAPSHOT, meta};
+use crate::storage::db::{Db, DbError, Txn, TxnError, View, get_meta, put_meta};
+use crate::storage::db_error::broken;
+use crate::storage::rows::payload;
+use crate::storage::snapshot_files::{Copies, Digest};
+use redb::{Durability, ReadTransaction, ReadableTable, ReadableTableMetadata, WriteTransaction};
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
+use std::sync::Arc;
+
+const MAGIC: &[u8; 8] = b"MUSTROW1";
+/// Precedes the checksum in the id of a snapshot.
+const CHECKSUM_PREFIX: &str = "-crc32:";
+/// Bytes that are read or written at a time.
+const BUFFER: usize = 256 << 10;
+
+/// Writes all rows of `txn`, verifying each.
+pub(crate) fn write(txn: &ReadTransaction, out: &mut impl Write) -> Result<(), TxnError> {
+    let rows = txn.open_table(ROWS)?;
+    let mut out = BufWriter::with_capacity(BUFFER, out);
+    out.write_all(MAGIC).map_err(broken)?;
+    out.write_all(&rows.len()?.to_le_bytes()).map_err(broken)?;
+    for row in rows.iter()? {
+        let (key, value) = row?;
+        for part in [key.value(), payload(key.value(), value.value())?] {
+            let length = u32::try_from(part.len()).map_err(|error| TxnError::undecodable("a row", error))?;
+            out.write_all(&length.to_le_bytes()).and_then(|()| out.write_all(part)).map_err(broken)?;
+        }
+    }
+    out.flush().map_err(broken)
+}
+
+/// A row as stored: key and value.
+pub(crate) type StoredRow = (Vec<u8>, Vec<u8>);
+
+/// The rows of a copy, one after the other.
+pub(crate) struct Reader<R> {
+    input: BufReader<R>,
+    /// that are still to come
+    rows: u64,
+}
+
+impl<R: Read> Reader<R> {
+    pub(crate) fn new(input: R) -> Result<Self, TxnError> {
+        let mut input = BufReader::with_capacity(BUFFER, input);
+        let (magic, rows) = (take(&mut input)?, take(&mut input)?);
+        if magic != *MAGIC {
+            return Err(incomplete("it begins with something else"));
+        }
+        Ok(Self { input, rows: u64::from_le_bytes(rows) })
+    }
+
+    /// The next one. After the last one there has to be nothing else.
+    pub(crate) fn next(&mut self) -> Result<Option<StoredRow>, TxnError> {
+        if self.rows == 0 {
+            let more = self.input.by_ref().bytes().next().transpose().map_err(broken)?;
+            return more.map_or(Ok(None), |_| Err(incomplete("it goes on after its last row")));
+        }
+        self.rows -= 1;
+        Ok(Some((self.part()?, self.part()?)))
+    }
+
+    /// Grows with what is there, not with what is announced.
+    fn part(&mut self) -> Result<Vec<u8>, TxnError> {
+        let length = u32::from_le_bytes(take(&mut self.input)?);
+        let mut part = Vec::new();
+        self.input.by_ref().take(length.into()).read_to_end(&mut part).map_err(broken)?;
+        if part.len() as u64 == u64::from(length) { Ok(part) } else { Err(incomplete("it ends too early")) }
+    }
+}
+
+fn take<const N: usize>(input: &mut impl Read) -> Result<[u8; N], TxnError> {
+    let mut bytes = [0; N];
+    match input.read_exact(&mut bytes) {
+        Ok(()) => Ok(bytes),
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(incomplete("it ends too early")),
+        Err(error) => Err(broken(error)),
+    }
+}
+
+fn incomplete(why: &str) -> TxnError {
+    TxnError::undecodable("a snapshot", format!("not a complete snapshot of format 1: {why}"))
+}
+
+/// Copies the rows of `view` and makes the copy the current snapshot, unless one that covers more has become it meanwhile.
+pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File), DbError> {
+    let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let before = db.read(last_generation)?;
+    let (generation, Digest { bytes, checksum }, file) =
+        view.read(|txn| db.copies().create(before, |out| write(txn, out)))?;
+    let last = covers.last.map_or_else(|| "empty".to_owned(), |last| format!("{}-{}", last.term, last.index));
+    let id = format!("{last}-{generation}{CHECKSUM_PREFIX}{checksum:08x}");
+    let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
+    let is_newest = db.write(Durability::Immediate, |txn| {
+        let current = recorded(txn)?;
+        let index = |covers: &AppliedRecord| covers.last.map(|last| last.index);
+        let newest = current.is_none_or(|current| index(&current.covers) <= index(&record.covers));
+        if newest {
+            make_current(txn, &record)?;
+        }
+        Ok(newest)
+    })?;
+    if is_newest {
+        tidy(db, &record);
+    }
+    Ok((record, file))
+}
+
+/// Makes a copy that arrived the current snapshot of `txn`, under the id that its maker gave it.
+///
+/// `digest` is that of the bytes that were installed. Fails if the id has another checksum.
+pub(crate) fn adopt(
+    txn: &WriteTransaction,
+    copies: &Copies,
+    (id, covers): (String, AppliedRecord),
+    arrived: &File,
+    Digest { bytes, checksum }: Digest,
+) -> Result<SnapshotRecord, TxnError> {
+    if id.rsplit_once(CHECKSUM_PREFIX).is_some_and(|(_, sent)| sent != format!("{checksum:08x}")) {
+        return Err(broken(io::Error::other("the received snapshot does not match its checksum")));
+    }
+    let generation = copies.adopt(last_generation(txn)?, arrived)?;
+    let record = SnapshotRecord { generation, bytes, checksum: Some(checksum), id, covers };
+    make_current(txn, &record)?;
+    Ok(record)
+}
+
+/// There is none any more: the next start makes one.
+pub(crate) fn forget(txn: &WriteTransaction) -> Result<(), TxnError> {
+    txn.open_table(SNAPSHOT)?.retain(|_, _| false)?;
+    let mut records = txn.open_table(META)?;
+    records.remove(meta::SNAPSHOT)?;
+    records.remove(meta::COPY)?;
+    Ok(())
+}
+
+/// Removes what `record` has replaced. What cannot be removed now is in nobody's way.
+pub(crate) fn tidy(db: &Db, record: &SnapshotRecord) {
+    if let Err(error) = db.copies().clear(record.generation) {
+        tracing::debug!(%error, "an old snapshot could not be removed");
+    }
+}
+
+/// The current snapshot; none where there is none, or its file has gone.
+pub(crate) fn current(db: &Db) -> Result<Option<(SnapshotRecord, File)>, DbError> {
+    let mut found = db.read(recorded)?;
+    while let Some(this) = found {
+        if let Some(file) = db.read(|_| db.copies().open(&this))? {
+            return Ok(Some((this, file)));
+        }
+        // It may have been replaced in between.
+        found = db.read(recorded)?.filter(|now| now.generation != this.generation);
+    }
+    Ok(None)
+}
+
+/// The current snapshot, unless release 0.1.0 made a newer one in its own way: that one is made again.
+fn recorded(txn: &impl Txn) -> Result<Option<SnapshotRecord>, TxnError> {
+    if txn.meta(meta::SNAPSHOT)?.is_some() { Ok(None) } else { get_meta(txn, meta::COPY) }
+}
+
+fn last_generation(txn: &impl Txn) -> Result<u64, TxnError> {
+    Ok(get_meta::<SnapshotRecord>(txn, meta::COPY)?.map_or(0, |record| record.generation))
+}
+
+fn make_current(txn: &WriteTransaction, record: &SnapshotRecord) -> Result<(), TxnError> {
+    txn.open_table(SNAPSHOT)?.retain(|_, _| false)?;
+    txn.open_table(META)?.remove(meta::SNAPSHOT)?;
+    put_meta(txn, meta::COPY, record)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rows_in(bytes: &[u8]) -> Result<Vec<StoredRow>, TxnError> {
+        let mut reader = Reader::new(bytes)?;
+        let mut rows = Vec::new();
+        while let Some(row) = reader.next()? {
+            rows.push(row);
+        }
+        Ok(rows)
+    }
+
+    #[test]
+    fn a_snapshot_that_lost_its_end_is_refused() {
+        let mut bytes = MAGIC.to_vec();
+        bytes.extend(1u64.to_le_bytes());
+        bytes.extend([2, 0, 0, 0, b'k', b'1', 1, 0, 0, 0, b'v']);
+        assert_eq!(rows_in(&bytes).unwrap(), vec![(b"k1".to_vec(), b"v".to_vec())]);
+        for end in 0..bytes.len() {
+            assert!(rows_in(&bytes[..end]).is_err(), "{end}");
+        }
+        bytes.push(0);
+        assert!(rows_in(&bytes).is_err());
+    }
+
+    #[test]
+    fn a_length_that_is_not_there_takes_no_memory() {
+        let mut bytes = MAGIC.to_vec();
+        bytes.extend(u64::MAX.to_le_bytes());
+        bytes.extend(u32::MAX.to_le_bytes());
+        assert!(rows_in(&bytes).is_err());
+    }
+}

@@ -1,0 +1,214 @@
+//! The files beside the data that hold copies of its rows.
+
+use crate::schema::records::SnapshotRecord;
+use crate::space::free_space::folder;
+use crate::storage::db_error::{TxnError, broken};
+use crate::storage::file::sync_parent;
+use std::fs::{self, File};
+use std::io::{self, BufReader, ErrorKind, Read, Seek, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Bytes that are read at a time.
+const BUFFER: usize = 256 << 10;
+
+/// Where copies of the rows of a data file are.
+#[derive(Debug)]
+pub(crate) struct Copies {
+    data: PathBuf,
+    /// the highest number that was given out: one copy may be made while another one arrives
+    last: AtomicU64,
+}
+
+impl Copies {
+    /// Beside the data file at `path`.
+    pub(crate) fn beside(path: &Path) -> Self {
+        Self { data: path.to_owned(), last: AtomicU64::new(0) }
+    }
+
+    fn path(&self, generation: u64) -> PathBuf {
+        self.data.with_extension(format!("snapshot-{generation}"))
+    }
+
+    fn incoming_path(&self) -> PathBuf {
+        self.data.with_extension("snapshot-incoming")
+    }
+
+    fn next_generation(&self, current: u64) -> u64 {
+        self.last.fetch_max(current, Ordering::Relaxed);
+        self.last.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Creates the copy that follows generation `current`, lets `write` fill it, and makes it durable.
+    pub(crate) fn create(
+        &self,
+        current: u64,
+        write: impl FnOnce(&mut Checksummed<&File>) -> Result<(), TxnError>,
+    ) -> Result<(u64, Digest, File), TxnError> {
+        let generation = self.next_generation(current);
+        let path = self.path(generation);
+        let mut file =
+            File::options().read(true).write(true).create(true).truncate(true).open(&path).map_err(broken)?;
+        let mut out = Checksummed::new(&file);
+        let written = write(&mut out);
+        let digest = out.digest();
+        let synced = written.and_then(|()| {
+            file.sync_all().and_then(|()| sync_parent(&path)).and_then(|()| file.rewind()).map_err(broken)
+        });
+        if synced.is_err() {
+            // Frees its space. The first error is the one that counts.
+            let _ = fs::remove_file(path);
+        }
+        synced.map(|()| (generation, digest, file))
+    }
+
+    /// Makes `arrived` the durable copy that follows generation `current`, and returns its generation.
+    pub(crate) fn adopt(&self, current: u64, mut arrived: &File) -> Result<u64, TxnError> {
+        let (incoming, own) = (self.incoming_path(), arrived.metadata().map_err(broken)?);
+        if !fs::metadata(&incoming).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino())) {
+            // A later transfer has taken the name.
+            arrived.rewind().map_err(broken)?;
+            return Ok(self.create(current, |out| io::copy(&mut arrived, out).map(drop).map_err(broken))?.0);
+        }
+        let generation = self.next_generation(current);
+        let path = self.path(generation);
+        arrived
+            .sync_all()
+            .and_then(|()| fs::rename(incoming, &path))
+            .and_then(|()| sync_parent(&path))
+            .map_err(broken)?;
+        Ok(generation)
+    }
+
+    /// The copy that `record` speaks of; none where it is gone or damaged.
+    pub(crate) fn open(&self, record: &SnapshotRecord) -> Result<Option<File>, TxnError> {
+        let mut file = match File::open(self.path(record.generation)) {
+            Ok(file) => file,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(broken(error)),
+        };
+        let found = digest_of(&mut file).map_err(broken)?;
+        if (found.bytes, Some(found.checksum)) == (record.bytes, record.checksum) {
+            return Ok(Some(file));
+        }
+        tracing::error!(file = %self.path(record.generation).display(), "a snapshot is damaged, and not used");
+        Ok(None)
+    }
+
+    /// A file for a copy that arrives in pieces.
+    pub(crate) fn receive(&self) -> io::Result<File> {
+        self.discard_incoming();
+        File::options().read(true).write(true).create_new(true).open(self.incoming_path())
+    }
+
+    /// Frees the space of a transfer that was not installed.
+    pub(crate) fn discard_incoming(&self) {
+        // There usually is none.
+        let _ = fs::remove_file(self.incoming_path());
+    }
+
+    /// Returns the generation and path of every copy.
+    pub(crate) fn list(&self) -> io::Result<Vec<(u64, PathBuf)>> {
+        let mut copies = Vec::new();
+        let Some(stem) = self.data.file_stem().and_then(|stem| stem.to_str()) else { return Ok(copies) };
+        for entry in fs::read_dir(folder(&self.data))? {
+            let path = entry?.path();
+            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+            let number = name.strip_prefix(stem).and_then(|rest| rest.strip_prefix(".snapshot-"));
+            if let Some(generation) = number.and_then(|number| number.parse().ok()) {
+                copies.push((generation, path));
+            }
+        }
+        Ok(copies)
+    }
+
+    /// Removes all copies before that of `generation`.
+    pub(crate) fn clear(&self, generation: u64) -> io::Result<()> {
+        let mut older = self.list()?.into_iter().filter(|(number, _)| *number < generation);
+        older.try_for_each(|(_, path)| fs::remove_file(path))
+    }
+}
+
+/// Length and CRC-32 of a copy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Digest {
+    pub(crate) bytes: u64,
+    pub(crate) checksum: u32,
+}
+
+/// A reader or writer that computes the digest of the bytes that pass through it.
+pub(crate) struct Checksummed<T> {
+    inner: T,
+    bytes: u64,
+    sum: crc32fast::Hasher,
+}
+
+impl<T> Checksummed<T> {
+    pub(crate) fn new(inner: T) -> Self {
+        Self { inner, bytes: 0, sum: crc32fast::Hasher::new() }
+    }
+
+    pub(crate) fn digest(self) -> Digest {
+        Digest { bytes: self.bytes, checksum: self.sum.finalize() }
+    }
+
+    fn update(&mut self, bytes: &[u8]) {
+        self.bytes += bytes.len() as u64;
+        self.sum.update(bytes);
+    }
+}
+
+impl<R: Read> Read for Checksummed<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.inner.read(buffer).inspect(|read| self.update(&buffer[..*read]))
+    }
+}
+
+impl<W: Write> Write for Checksummed<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.inner.write(bytes).inspect(|written| self.update(&bytes[..*written]))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+}
+
+/// Reads all of `file` and rewinds it.
+fn digest_of(file: &mut File) -> io::Result<Digest> {
+    let mut sink = Checksummed::new(io::sink());
+    io::copy(&mut BufReader::with_capacity(BUFFER, &*file), &mut sink)?;
+    file.rewind()?;
+    Ok(sink.digest())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_copy_replaces_goes_and_other_files_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let kept = [
+            "muster.redb",
+            "muster.snapshot-7",
+            "muster.snapshot-8",
+            "muster.snapshot-mine",
+            "other.snapshot-1",
+        ];
+        for name in kept.iter().chain(&["muster.snapshot-6", "muster.snapshot-3"]) {
+            std::fs::write(path(name), "x").unwrap();
+        }
+        Copies::beside(&path("muster.redb")).clear(7).unwrap();
+        let mut left: Vec<_> = folder
+            .path()
+            .read_dir()
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
+        left.sort();
+        assert_eq!(left, kept);
+    }
+}

@@ -1,0 +1,79 @@
+//! Removes the chunks of uploads that will never be committed, because their node died or their request was cancelled.
+//!
+//! The leader looks at all uploads at intervals, and aborts those that have not changed since its last look. No clocks are compared.
+//! Should it hit one that is only slow, that publication fails and says so.
+
+use crate::schema::tables::{ROWS, parse_row_key, row_key};
+use crate::storage::db::{Db, DbError, TxnError, blocking};
+use crate::storage::rows::change_of;
+use crate::store::{Role, Shared, Store};
+use muster_core::persist::{Change, Command, Row, RowKey, UploadAct};
+use redb::ReadTransaction;
+use std::sync::Weak;
+use tokio::time::sleep;
+
+/// The command that removes an unfinished upload or a piece, and how many chunks have arrived.
+type Unfinished = (UploadAct, u32);
+
+/// Until the store is shut down.
+pub(super) async fn collect(shared: Weak<Shared>) {
+    let Some(interval) = shared.upgrade().map(|shared| shared.parts.options.upload_timeout) else { return };
+    let mut before = Vec::new();
+    loop {
+        sleep(interval).await;
+        let Some(store) = shared.upgrade().map(Store) else { return };
+        if store.status().role != Role::Leader {
+            before.clear();
+            continue;
+        }
+        let now = blocking(&store.0.parts.db, |db| unfinished(db)).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "failed to list unfinished uploads");
+            Vec::new()
+        });
+        let mut removed = 0;
+        for (act, _) in now.iter().filter(|one| before.contains(*one)) {
+            if let Err(error) = store.propose(Command::Upload(act.clone())).await {
+                tracing::debug!(%error, "failed to remove an abandoned upload; retrying later");
+                break;
+            }
+            removed += 1;
+        }
+        if removed > 0 {
+            tracing::info!(removed, "removed abandoned uploads");
+        }
+        before = now;
+    }
+}
+
+fn unfinished(db: &Db) -> Result<Vec<Unfinished>, DbError> {
+    db.read(|txn| {
+        let uploads = rows_from(txn, &RowKey::Upload(0), |key| matches!(key, RowKey::Upload(_)))?;
+        let pieces = rows_from(txn, &RowKey::first_piece(), |key| key.as_piece().is_some())?;
+        Ok([uploads, pieces].concat())
+    })
+}
+
+/// The rows from `first` on, for as long as they are `wanted`.
+fn rows_from(
+    txn: &ReadTransaction,
+    first: &RowKey,
+    wanted: fn(&RowKey) -> bool,
+) -> Result<Vec<Unfinished>, TxnError> {
+    let mut found = Vec::new();
+    for entry in txn.open_table(ROWS)?.range::<&[u8]>(row_key(first).as_slice()..)? {
+        let (key, value) = entry?;
+        if !parse_row_key(key.value()).is_some_and(|key| wanted(&key)) {
+            break;
+        }
+        let Change { key, row } = change_of(key.value(), value.value())?;
+        found.extend(match (&key, row) {
+            (RowKey::Upload(id), Some(Row::Upload(upload))) => {
+                Some((UploadAct::Abort { id: *id }, upload.received))
+            }
+            _ => key
+                .as_piece()
+                .map(|(place, number)| (UploadAct::DropPiece { place: place.into(), number }, 0)),
+        });
+    }
+    Ok(found)
+}

@@ -1,0 +1,63 @@
+//! Whether the rows of this member may be served.
+//!
+//! Rows that lag behind may be, as on any follower. Rows that are still being loaded may not: whatever they lack would look as if
+//! it did not exist.
+
+use crate::error::Failure;
+use crate::membership::identity::Refusal;
+use crate::schema::records::AppliedRecord;
+use crate::schema::tables::meta;
+use crate::storage::db::{blocking, get_meta};
+use crate::store::Store;
+
+/// Why the rows of this member must not be served.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotLoaded {
+    /// It belongs to no group yet.
+    #[error("it has not joined or founded a Raft group yet")]
+    NoGroup,
+    /// It is new in its group.
+    #[error("it is still receiving them from the other members")]
+    Receiving,
+    /// The other members reject its data directory.
+    #[error("the other members refuse its data directory (see its log)")]
+    Refused(Refusal),
+    /// Its data file is [corrupt](Store::corruption).
+    #[error("its data file is damaged (see its log)")]
+    Corrupt,
+    /// The store has failed.
+    #[error("its store has failed (see its log)")]
+    Failed(Failure),
+}
+
+impl Store {
+    /// Checks that the rows are complete and intact. A member that restarts with its own data passes without a quorum.
+    ///
+    /// # Errors
+    /// [`NotLoaded`], whose text is fit for clients.
+    pub fn check_loaded(&self) -> Result<(), NotLoaded> {
+        let conduct = &self.0.parts.conduct;
+        self.ensure_intact().map_err(|_| NotLoaded::Corrupt)?;
+        if let Some(failure) = self.0.failed.borrow().clone() {
+            return Err(NotLoaded::Failed(failure));
+        }
+        match (conduct.refusal(), conduct.is_loaded(), self.group()) {
+            (Some(refusal), ..) => Err(NotLoaded::Refused(refusal)),
+            (None, true, _) => Ok(()),
+            (None, false, Some(_)) => Err(NotLoaded::Receiving),
+            (None, false, None) => Err(NotLoaded::NoGroup),
+        }
+    }
+
+    /// Marks the rows as loaded if they already contain the entry that made this member a voter: the leader writes that entry
+    /// only after the member has received everything before it. To be called before the member takes part.
+    pub(crate) async fn detect_loaded(&self) -> Result<(), crate::storage::db::DbError> {
+        let read =
+            blocking(&self.0.parts.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)));
+        let members = read.await?.unwrap_or_default().membership.membership().members();
+        if members.iter().any(|member| member.id == self.node_id() && member.voter) {
+            self.0.parts.conduct.set_loaded();
+        }
+        Ok(())
+    }
+}

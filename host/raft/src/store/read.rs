@@ -1,0 +1,155 @@
+//! Reading rows from the file: what nobody keeps in memory.
+
+use crate::schema::tables::{ROWS, past_of, row_key};
+use crate::storage::chunked_content::joined_row;
+use crate::storage::db::{Db, DbError, TxnError, blocking, decode};
+use crate::storage::rows::{LatestRows, change_of};
+use crate::storage::write_back::Waiting;
+use crate::store::Store;
+use futures_util::future::BoxFuture;
+use muster_core::config::{ConfigKey, Past};
+use muster_core::persist::{Change, Row, RowKey, Rows};
+use redb::ReadTransaction;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Why rows were not read: the storage failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct GetError {
+    /// which file, why
+    pub message: String,
+}
+
+/// A page of the past of a configuration.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PastPage {
+    /// how many records there are
+    pub total: usize,
+    /// those of the page with their numbers, newest first
+    pub records: Vec<(u64, Past)>,
+}
+
+/// Checks that rows agree with each other. The error describes the contradiction.
+pub type RowCheck = Box<dyn FnOnce(Vec<Option<Row>>) -> Result<(), String> + Send>;
+
+impl Store {
+    /// The row `key` of this node; none where there is none. A row that was written by [`Store::propose`] is there when that
+    /// has answered.
+    ///
+    /// # Errors
+    /// [`GetError`].
+    pub fn get(&self, key: &RowKey) -> BoxFuture<'_, Result<Option<Row>, GetError>> {
+        let key = key.clone();
+        Box::pin(async move {
+            let read = blocking(&self.0.parts.db, move |db| row(db, &key));
+            read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+
+    /// Reads the rows `keys` at one moment and lets `check` compare them. If it returns a reason, the data is
+    /// [corrupt](Store::corruption).
+    ///
+    /// # Errors
+    /// Returns [`GetError`] if the rows cannot be read or `check` fails.
+    pub fn verify(&self, keys: Vec<RowKey>, check: RowCheck) -> BoxFuture<'_, Result<(), GetError>> {
+        Box::pin(async move {
+            let checked = blocking(&self.0.parts.db, move |db| {
+                let rows = db.rows(|rows| keys.iter().map(|key| joined_row(rows, key)).collect())?;
+                check(rows).map_err(|reason| db.name(TxnError::Corrupt(reason)))
+            });
+            checked.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+
+    /// Where those are in `keys` whose rows `wants` takes, in order. One row at a time is in memory.
+    ///
+    /// # Errors
+    /// [`GetError`].
+    pub fn positions(
+        &self,
+        keys: Vec<RowKey>,
+        wants: Arc<dyn Fn(&Row) -> bool + Send + Sync>,
+    ) -> BoxFuture<'_, Result<Vec<usize>, GetError>> {
+        Box::pin(async move {
+            let read = blocking(&self.0.parts.db, move |db| {
+                let mut found = Vec::new();
+                for (at, key) in keys.iter().enumerate() {
+                    found.extend(row(db, key)?.is_some_and(|row| wants(&row)).then_some(at));
+                }
+                Ok(found)
+            });
+            read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+
+    /// Records of the past of `config`, newest first: `take` after the first `skip`.
+    ///
+    /// # Errors
+    /// [`GetError`].
+    pub fn past(
+        &self,
+        config: &ConfigKey,
+        skip: usize,
+        take: usize,
+    ) -> BoxFuture<'_, Result<PastPage, GetError>> {
+        let (config, wanted) = (config.clone(), skip..skip.saturating_add(take));
+        Box::pin(async move {
+            let read = blocking(&self.0.parts.db, move |db| db.read(|txn| page(txn, &config, wanted)));
+            read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+}
+
+fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
+    let row = db.row(&row_key(key))?.map(|value| decode(&value, || format!("row {key:?}")));
+    match row.transpose().map_err(|error| db.name(error))? {
+        // Again, at one moment with its chunks.
+        Some(Row::Chunked(_)) => db.rows(|rows| joined_row(rows, key)),
+        row => Ok(row),
+    }
+}
+
+/// The `wanted` records of `config`, counted from the newest. Of those that were appended no others are read.
+fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<PastPage, TxnError> {
+    let settled = Waiting::default();
+    let rows = LatestRows::new(&settled, txn)?;
+    let oldest = rows.oldest_past(1)?.pop();
+    let is_kept = |number: &u64| oldest.as_ref().is_some_and(|oldest| RowKey::PastPlace(*number) >= *oldest);
+    let mut page = PastPage::default();
+    let mut add = |named: Option<(u64, Past)>, appended: Vec<u64>| {
+        if let Some(record) = named {
+            page.records.extend(wanted.contains(&page.total).then_some(record));
+            page.total += 1;
+        }
+        for number in appended.into_iter().rev().take_while(is_kept) {
+            if wanted.contains(&page.total) {
+                let key = RowKey::PastPlace(number);
+                let Some(Row::Appended(record)) = Rows::get(&rows, &key)? else {
+                    return Err(no_record(&key));
+                };
+                page.records.push((number, record.past));
+            }
+            page.total += 1;
+        }
+        Ok(())
+    };
+    if let Some(Row::Config(config)) = Rows::get(&rows, &RowKey::Config(config.clone()))? {
+        add(None, config.appended)?;
+    }
+    let range = past_of(config);
+    for entry in txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.rev() {
+        let (key, value) = entry?;
+        let Change { key, row } = change_of(key.value(), value.value())?;
+        let (RowKey::Past(_, number), Some(Row::Past(mut past))) = (&key, row) else {
+            return Err(no_record(&key));
+        };
+        let appended = std::mem::take(&mut past.appended);
+        add(Some((*number, *past)), appended)?;
+    }
+    Ok(page)
+}
+
+fn no_record(key: &RowKey) -> TxnError {
+    TxnError::undecodable(format!("row {key:?}"), "no record of the past")
+}

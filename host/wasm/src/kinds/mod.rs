@@ -1,0 +1,5 @@
+//! The typed interface of each kind of plugin.
+
+pub(crate) mod health_check;
+pub(crate) mod member_lookup;
+pub(crate) mod push_filter;

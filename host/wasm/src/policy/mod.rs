@@ -1,0 +1,6 @@
+//! What a plugin may access and consume: its manifest, the operator's limits, and the scope of one call.
+
+pub(crate) mod call_scope;
+pub(crate) mod denial;
+pub(crate) mod manifest;
+pub(crate) mod operator_limits;

@@ -1,0 +1,173 @@
+//! What can be said of a component without running it.
+
+use crate::LoadError;
+use muster_core::plugin::PluginKind;
+use serde::Serialize;
+use sha2::{Digest as _, Sha256};
+use wasmparser::{BinaryReaderError, Chunk, Parser, Payload};
+
+/// Bytes of the largest component that is looked at.
+pub const MAX_COMPONENT: usize = 64 << 20;
+/// The versions of `muster:plugin` that this host has: same major and minor number.
+pub(crate) const API: (u64, u64) = (0, 1);
+/// The interface whose export makes a component a plugin of a kind, and its world.
+const EXPORTS: [(&str, PluginKind, &str); 4] = [
+    ("muster:plugin/prober", PluginKind::HealthCheck, "health-probe"),
+    ("muster:plugin/checker", PluginKind::HealthCheck, "health-check"),
+    ("muster:plugin/lookup", PluginKind::MemberLookup, "member-lookup"),
+    ("muster:plugin/filter", PluginKind::PushFilter, "push-filter"),
+];
+
+/// A component's outside.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Inspection {
+    /// which kind of plugin it is
+    #[serde(serialize_with = "world")]
+    pub kind: PluginKind,
+    /// the world that it was made for, such as `muster:plugin/health-check@0.1.0`
+    pub world: String,
+    /// version of `muster:plugin` that it was made for
+    pub api: String,
+    /// interfaces that it wants from the host, in the component's order
+    pub imports: Vec<String>,
+    /// interfaces that it offers
+    pub exports: Vec<String>,
+    /// bytes of the component
+    pub size: usize,
+    /// lower-case hex digest of the bytes
+    pub sha256: String,
+}
+
+fn world<S: serde::Serializer>(kind: &PluginKind, out: S) -> Result<S::Ok, S::Error> {
+    out.serialize_str(kind.world())
+}
+
+/// Reads a component's imports and exports; runs nothing of it.
+///
+/// # Errors
+/// [`LoadError::TooLarge`], [`LoadError::NotAComponent`], [`LoadError::NoWorld`].
+pub fn inspect(wasm: &[u8]) -> Result<Inspection, LoadError> {
+    if wasm.len() > MAX_COMPONENT {
+        return Err(LoadError::TooLarge { size: wasm.len(), max: MAX_COMPONENT });
+    }
+    let (imports, exports) = interfaces(wasm)?;
+    let bare = |name: &str| name.split('@').next().unwrap_or(name).to_owned();
+    let found = exports.iter().find_map(|export| {
+        let (_, kind, world) = EXPORTS.iter().find(|(name, ..)| *name == bare(export))?;
+        Some((*kind, *world, export.split('@').nth(1).unwrap_or("").to_owned()))
+    });
+    let Some((kind, world, api)) = found else {
+        let known: Vec<_> = EXPORTS.iter().map(|(name, ..)| *name).collect();
+        let found = if exports.is_empty() { "nothing".to_owned() } else { exports.join(", ") };
+        return Err(LoadError::NoWorld { known: known.join(", "), found });
+    };
+    let world = format!("muster:plugin/{world}@{api}");
+    let sha256 = hex::encode(Sha256::digest(wasm));
+    Ok(Inspection { kind, world, api, imports, exports, size: wasm.len(), sha256 })
+}
+
+/// The imports and the exports, by name.
+fn interfaces(wasm: &[u8]) -> Result<(Vec<String>, Vec<String>), LoadError> {
+    let unreadable = |text: &str| LoadError::NotAComponent(crate::sanitize::one_line(text, 512));
+    if let Some(what) = what_else(wasm) {
+        return Err(unreadable(what));
+    }
+    let Outside { imports, exports, has_code } = outside(wasm).map_err(|error| unreadable(&error))?;
+    if has_code {
+        Ok((imports, exports))
+    } else {
+        Err(unreadable("it is a package of interfaces without code"))
+    }
+}
+
+#[derive(Default)]
+struct Outside {
+    imports: Vec<String>,
+    exports: Vec<String>,
+    has_code: bool,
+}
+
+/// Reads only what stands outside, which takes microseconds: the compiler checks the rest.
+fn outside(wasm: &[u8]) -> Result<Outside, String> {
+    let text = |error: BinaryReaderError| error.to_string();
+    let (mut parser, mut rest, mut found) = (Parser::new(0), wasm, Outside::default());
+    loop {
+        // more than all there is cannot be asked for
+        let Chunk::Parsed { consumed, payload } = parser.parse(rest, true).map_err(text)? else {
+            return Ok(found);
+        };
+        rest = &rest[consumed..];
+        match payload {
+            Payload::ModuleSection { unchecked_range: within, .. }
+            | Payload::ComponentSection { unchecked_range: within, .. } => {
+                found.has_code = true;
+                rest = rest.get(within.len()..).ok_or("it is cut: its end is missing")?;
+            }
+            Payload::ComponentImportSection(imports) => {
+                for import in imports {
+                    found.imports.push(import.map_err(text)?.name.name.to_owned());
+                }
+            }
+            Payload::ComponentExportSection(exports) => {
+                for export in exports {
+                    found.exports.push(export.map_err(text)?.name.name.to_owned());
+                }
+            }
+            Payload::End(_) => return Ok(found),
+            _ => {}
+        }
+    }
+}
+
+/// What these bytes are when the first of them say already that they are no component.
+fn what_else(wasm: &[u8]) -> Option<&'static str> {
+    // magic number, version, layer. Source: "Component Definitions" of the component model, Binary.md
+    match wasm {
+        [0, b'a', b's', b'm', _, _, 1, 0, ..] => None,
+        [0, b'a', b's', b'm', 1, 0, 0, 0, ..] => Some(
+            "it is a core module, as compilers make it for wasm32-unknown-unknown and wasm32-wasip1: build it for \
+             wasm32-wasip2, or wrap it with `wasm-tools component new`",
+        ),
+        [0, b'a', b's', b'm', ..] => Some("it is cut, or of a version of WebAssembly that is not known"),
+        _ if wasm.trim_ascii_start().starts_with(b"(") => {
+            Some("it is WebAssembly in its text form: make it binary with `wasm-tools parse`")
+        }
+        _ => Some("it does not begin with the WebAssembly magic number"),
+    }
+}
+
+/// Whether a component made for version `api` runs here: same major and minor number, whatever the patch.
+pub(crate) fn is_supported(api: &str) -> bool {
+    let mut numbers = api.split(['.', '-', '+']).map(str::parse::<u64>);
+    matches!((numbers.next(), numbers.next()), (Some(Ok(major)), Some(Ok(minor))) if (major, minor) == API)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_no_component_is_said_to_be_none() {
+        for bytes in [&b""[..], b"\x7fELF", b"\0asm", b"\0asm\x01\0\0\0", b"\0asm\x0d\0\x01\0garbage"] {
+            let error = inspect(bytes).unwrap_err();
+            assert!(matches!(error, LoadError::NotAComponent(_) | LoadError::NoWorld { .. }), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_core_module_is_called_one() {
+        // exports a function `check`
+        let core = b"\0asm\x01\0\0\0\x01\x05\x01\x60\0\x01\x7f\x03\x02\x01\0\x07\x09\x01\x05check\0\0\x0a\x06\x01\x04\0\x41\x01\x0b";
+        let said = |bytes: &[u8]| inspect(bytes).unwrap_err().to_string();
+        assert!(said(core).starts_with("not a WebAssembly component: it is a core module"), "{}", said(core));
+        assert!(said(core).contains("wasm32-wasip2"));
+        assert!(said(b"\n(component)").contains("text form"));
+        assert!(said(b"\0asm\x01\0").contains("is cut"));
+    }
+
+    #[test]
+    fn patch_versions_are_interchangeable_and_minor_ones_are_not() {
+        assert!(is_supported("0.1.0") && is_supported("0.1.7") && is_supported("0.1.0-rc1"));
+        assert!(!is_supported("0.2.0") && !is_supported("1.1.0") && !is_supported("") && !is_supported("0"));
+    }
+}

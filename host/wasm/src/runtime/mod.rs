@@ -1,0 +1,13 @@
+//! Compiles, loads and calls plugins, and quarantines those that keep failing.
+
+pub(crate) mod call;
+pub(crate) mod circuit_breaker;
+pub(crate) mod code_cache;
+pub(crate) mod descriptor;
+pub(crate) mod engine;
+pub(crate) mod inspect;
+pub(crate) mod loader;
+pub(crate) mod metrics;
+pub(crate) mod plugin;
+pub(crate) mod registry;
+pub(crate) mod validation;

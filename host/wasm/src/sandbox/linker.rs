@@ -1,0 +1,164 @@
+//! What a manifest grants: the functions that are linked.
+
+use crate::bindings::since_v0_1_4::{candidates, dial, fetch, files, host, names, question, tls};
+use crate::policy::manifest::Manifest;
+use crate::sandbox::guest_state::GuestState;
+use muster_core::plugin::PluginKind;
+use wasmtime::{
+    Engine,
+    component::{HasSelf, Linker},
+};
+use wasmtime_wasi::{
+    cli::{WasiCli, WasiCliView as _},
+    clocks::{WasiClocks, WasiClocksView as _},
+    filesystem::{WasiFilesystem, WasiFilesystemView as _},
+    p2::bindings as wasi,
+    random::WasiRandom,
+    sockets::{WasiSockets, WasiSocketsView as _},
+};
+
+/// WASI interfaces that every guest may import.
+const INERT: [&str; 5] = ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/"];
+
+/// Whether `import` (such as `muster:plugin/dial@0.1.0`) is granted; otherwise what to do about it.
+pub(crate) fn check(manifest: &Manifest, import: &str) -> Result<(), String> {
+    use PluginKind::{HealthCheck, MemberLookup, PushFilter};
+    let bare = import.split('@').next().unwrap_or(import);
+    let grants = &manifest.grants;
+    let unless = |granted: bool, line: &str| {
+        if granted { Ok(()) } else { Err(format!("add to [grants] in the manifest: {line}")) }
+    };
+    match (bare, manifest.plugin.kind) {
+        ("muster:plugin/types" | "muster:plugin/host", _) | ("muster:plugin/question", HealthCheck) => Ok(()),
+        ("muster:plugin/dial" | "muster:plugin/fetch" | "muster:plugin/tls", HealthCheck) => {
+            unless(grants.dial, "dial = true")
+        }
+        ("muster:plugin/fetch" | "muster:plugin/tls", MemberLookup) => {
+            unless(!grants.fetch.is_empty(), "fetch = [\"the setting that holds the URL\"]")
+        }
+        ("muster:plugin/files", MemberLookup) => {
+            unless(!grants.files.is_empty(), "files = [\"the name of the file\"]")
+        }
+        ("muster:plugin/names", MemberLookup) => {
+            unless(!grants.names.is_empty(), "names = [\"the setting that holds the name\"]")
+        }
+        ("muster:plugin/candidates", PushFilter) => Ok(()),
+        (bare, HealthCheck) if bare.starts_with("wasi:sockets/") => {
+            if grants.wasi_sockets {
+                return Ok(());
+            }
+            Err("for TCP add to [grants] in the manifest: wasi-sockets = true; no grant gives UDP".to_owned())
+        }
+        (bare, _) if INERT.iter().any(|prefix| bare.starts_with(prefix)) => Ok(()),
+        (_, kind) => Err(format!("no grant gives this to a {}", kind.world())),
+    }
+}
+
+/// Everything that the manifest grants, and nothing else.
+pub(crate) fn linker(engine: &Engine, manifest: &Manifest) -> wasmtime::Result<Linker<GuestState>> {
+    let mut linker = Linker::new(engine);
+    inert_wasi(&mut linker)?;
+    host::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+    let grants = &manifest.grants;
+    if manifest.plugin.kind == PluginKind::HealthCheck {
+        question::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+    }
+    match manifest.plugin.kind {
+        PluginKind::HealthCheck if grants.dial => {
+            tls::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+            dial::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+            fetch::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+        }
+        PluginKind::MemberLookup => {
+            if !grants.fetch.is_empty() {
+                tls::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+                fetch::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+            }
+            if !grants.files.is_empty() {
+                files::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+            }
+            if !grants.names.is_empty() {
+                names::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+            }
+        }
+        PluginKind::PushFilter => {
+            candidates::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+        }
+        PluginKind::HealthCheck => {}
+    }
+    if grants.wasi_sockets {
+        sockets(&mut linker)?;
+    }
+    Ok(linker)
+}
+
+fn inert_wasi(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
+    wasmtime_wasi_io(linker)?;
+    wasi::clocks::wall_clock::add_to_linker::<_, WasiClocks>(linker, GuestState::clocks)?;
+    wasi::clocks::monotonic_clock::add_to_linker::<_, WasiClocks>(linker, GuestState::clocks)?;
+    wasi::filesystem::types::add_to_linker::<_, WasiFilesystem>(linker, GuestState::filesystem)?;
+    wasi::filesystem::preopens::add_to_linker::<_, WasiFilesystem>(linker, GuestState::filesystem)?;
+    wasi::random::random::add_to_linker::<_, WasiRandom>(linker, random)?;
+    wasi::random::insecure::add_to_linker::<_, WasiRandom>(linker, random)?;
+    wasi::random::insecure_seed::add_to_linker::<_, WasiRandom>(linker, random)?;
+    wasi::cli::exit::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::environment::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::stdin::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::stdout::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::stderr::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::terminal_input::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::terminal_output::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::terminal_stdin::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::terminal_stdout::add_to_linker::<_, WasiCli>(linker, GuestState::cli)?;
+    wasi::cli::terminal_stderr::add_to_linker::<_, WasiCli>(linker, GuestState::cli)
+}
+
+fn wasmtime_wasi_io(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
+    use wasmtime::component::ResourceTable;
+    type Io = HasSelf<ResourceTable>;
+    wasi::io::error::add_to_linker::<_, Io>(linker, |state| &mut state.table)?;
+    wasi::io::poll::add_to_linker::<_, Io>(linker, |state| &mut state.table)?;
+    wasi::io::streams::add_to_linker::<_, Io>(linker, |state| &mut state.table)
+}
+
+fn random(state: &mut GuestState) -> &mut wasmtime_wasi::random::WasiRandomCtx {
+    wasmtime_wasi::WasiView::ctx(state).ctx.random()
+}
+
+fn sockets(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
+    let options = wasi::sockets::network::LinkOptions::default();
+    wasi::sockets::network::add_to_linker::<_, WasiSockets>(linker, &options, GuestState::sockets)?;
+    wasi::sockets::instance_network::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::ip_name_lookup::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::tcp_create_socket::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::tcp::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::udp_create_socket::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    wasi::sockets::udp::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn manifest(kind: PluginKind) -> Manifest {
+        Manifest::bundled("x", kind)
+    }
+
+    #[test]
+    fn an_import_too_many_is_answered_with_the_line_that_allows_it() {
+        let mut check_only = manifest(PluginKind::HealthCheck);
+        check_only.grants.dial = false;
+        let hint = check(&check_only, "muster:plugin/dial@0.1.0").unwrap_err();
+        assert!(hint.ends_with("dial = true"), "{hint}");
+        let hint = check(&check_only, "wasi:sockets/tcp@0.2.6").unwrap_err();
+        assert!(hint.contains("wasi-sockets = true") && hint.ends_with("no grant gives UDP"), "{hint}");
+        let hint = check(&manifest(PluginKind::MemberLookup), "muster:plugin/files@0.1.0").unwrap_err();
+        assert!(hint.contains("files = ["), "{hint}");
+        let hint = check(&manifest(PluginKind::MemberLookup), "muster:plugin/names@0.1.1").unwrap_err();
+        assert!(hint.contains("names = ["), "{hint}");
+        assert!(check(&check_only, "muster:plugin/names@0.1.1").is_err());
+        let hint = check(&manifest(PluginKind::PushFilter), "wasi:http/outgoing-handler@0.2.0").unwrap_err();
+        assert_eq!(hint, "no grant gives this to a push-filter");
+        assert!(check(&manifest(PluginKind::PushFilter), "muster:plugin/dial@0.1.0").is_err());
+    }
+}

@@ -1,0 +1,182 @@
+//! The WASI that a guest sees.
+//!
+//! It is inert: no arguments, no environment, no folders, no standard input; standard error goes to the log.
+//! Sockets exist only when the manifest grants them, and then reach the target of the running check, and the addresses
+//! beyond it that manifest and operator allow.
+
+use crate::clock_random::{MonotonicClock, Noticed, WallClock};
+use crate::net::egress::{Beyond, Lacking};
+use crate::policy::manifest::Manifest;
+use crate::sandbox::stderr::Stderr;
+use crate::trace::{Tape, taped};
+use muster_core::plugin::PluginKind;
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, random::Deterministic, sockets::SocketAddrUse};
+
+/// Random bytes that a guest may ask for at once.
+const MAX_RANDOM: u64 = 64 << 10;
+
+/// The WASI of one instance, and the handle on its sockets when they are granted.
+pub(crate) fn wasi(
+    manifest: &Manifest,
+    beyond: &Arc<Beyond>,
+    stderr: Stderr,
+    tape: Option<&Tape>,
+    noticed: &Noticed,
+) -> (WasiCtx, Option<SocketTarget>) {
+    let mut builder = WasiCtxBuilder::new();
+    builder.stderr(stderr).max_random_size(MAX_RANDOM);
+    if manifest.plugin.kind == PluginKind::PushFilter {
+        // the same question has the same answer: that is what makes it right to give an answer again
+        builder
+            .wall_clock(WallClock(|| Duration::ZERO))
+            // Go's runtime does not start with a clock at zero
+            .monotonic_clock(MonotonicClock(|| 1_000_000_000))
+            .secure_random(Deterministic::new(SEED.to_vec()))
+            .insecure_random(Deterministic::new(SEED.to_vec()))
+            .insecure_random_seed(u128::from_be_bytes(SEED));
+    } else if let Some(tape) = tape {
+        taped(&mut builder, tape);
+    } else if manifest.instances.pure {
+        noticed.watch(&mut builder);
+    }
+    let sockets = manifest.grants.wasi_sockets.then(|| SocketTarget::new(Arc::clone(beyond)));
+    if let Some(target) = &sockets {
+        let target = target.clone();
+        builder.allow_tcp(true).socket_addr_check(move |address, reason| {
+            let allowed = target.allows(address, reason);
+            Box::pin(async move { allowed })
+        });
+    }
+    (builder.build(), sockets)
+}
+
+/// Any fixed bytes would do.
+const SEED: [u8; 16] = *b"muster fixed rng";
+
+/// What the sockets of one instance may reach: the target of the running call, and what is granted beyond it.
+#[derive(Clone, Default)]
+pub(crate) struct SocketTarget {
+    beyond: Arc<Beyond>,
+    now: Arc<Mutex<Sockets>>,
+}
+
+/// Whom the sockets of a call went to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Dialled {
+    #[default]
+    Nobody,
+    Target,
+    Others,
+}
+
+#[derive(Default)]
+struct Sockets {
+    target: Option<SocketAddr>,
+    dialled: Dialled,
+    /// connections that may still be opened
+    left: u32,
+    /// the first address that was refused for want of a rule
+    refused: Option<(SocketAddr, Lacking)>,
+}
+
+impl SocketTarget {
+    fn new(beyond: Arc<Beyond>) -> Self {
+        Self { beyond, now: Arc::default() }
+    }
+
+    /// Begins or ends a call. Answers what was refused since the last time.
+    pub(crate) fn reach(
+        &self,
+        target: Option<SocketAddr>,
+        connections: u32,
+    ) -> Option<(SocketAddr, Lacking)> {
+        let new = Sockets { target, left: connections, ..Sockets::default() };
+        std::mem::replace(&mut *self.now(), new).refused
+    }
+
+    /// Whom the call has reached so far.
+    pub(crate) fn dialled(&self) -> Dialled {
+        self.now().dialled
+    }
+
+    fn now(&self) -> MutexGuard<'_, Sockets> {
+        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Wasmtime asks about the implicit bind first (trap 2): the wildcard address with port 0 harms nobody.
+    fn allows(&self, address: SocketAddr, reason: SocketAddrUse) -> bool {
+        match reason {
+            SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,
+            SocketAddrUse::TcpConnect => self.connects(address),
+            _ => false,
+        }
+    }
+
+    fn connects(&self, address: SocketAddr) -> bool {
+        let mut now = self.now();
+        let judged = match now.target {
+            None => return false,
+            Some(target) if target == address => Ok(()),
+            Some(_) => self.beyond.allows(None, address.ip(), address.port()),
+        };
+        if let Err(lacking) = judged {
+            now.refused.get_or_insert((address, lacking));
+        }
+        let allowed = judged.is_ok() && now.left > 0;
+        now.left -= u32::from(allowed);
+        if allowed && now.target != Some(address) {
+            now.dialled = Dialled::Others;
+        } else if allowed && now.dialled == Dialled::Nobody {
+            now.dialled = Dialled::Target;
+        }
+        allowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sockets_reach_the_target_and_the_implicit_bind_only() {
+        let target = SocketTarget::default();
+        let address = |text: &str| text.parse::<SocketAddr>().unwrap();
+        assert_eq!(target.reach(Some(address("127.0.0.1:80")), 2), None);
+        assert!(target.allows(address("0.0.0.0:0"), SocketAddrUse::TcpBind));
+        assert!(target.allows(address("[::]:0"), SocketAddrUse::TcpBind));
+        assert!(!target.allows(address("0.0.0.0:80"), SocketAddrUse::TcpBind));
+        assert!(!target.allows(address("127.0.0.1:0"), SocketAddrUse::TcpBind));
+        assert!(!target.allows(address("127.0.0.1:81"), SocketAddrUse::TcpConnect));
+        assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::UdpBind));
+        assert_eq!(target.dialled(), Dialled::Nobody);
+        assert!(target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+        assert!(target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+        assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect), "a third connection");
+        assert_eq!(target.dialled(), Dialled::Target);
+        let refused = target.reach(None, 0);
+        assert_eq!(refused, Some((address("127.0.0.1:81"), Lacking::Request)));
+        assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+    }
+
+    #[test]
+    fn sockets_reach_what_is_granted_beyond_the_target_and_only_within_a_call() {
+        let rules = |texts: [&str; 2]| texts.map(|text| text.parse().unwrap()).to_vec();
+        let requested = rules(["10.1.0.0/16:443", "127.0.0.1:9"]);
+        let granted = rules(["10.1.2.0/24:*", "127.0.0.1:9"]).into();
+        let target = SocketTarget::new(Arc::new(Beyond { requested, granted }));
+        let address = |text: &str| text.parse::<SocketAddr>().unwrap();
+        let connects = |text: &str| target.allows(address(text), SocketAddrUse::TcpConnect);
+        assert!(!connects("10.1.2.3:443"), "between calls");
+        assert_eq!(target.reach(Some(address("10.9.9.9:80")), 2), None);
+        assert!(!connects("10.1.3.3:443") && !connects("10.1.2.3:80"));
+        assert!(connects("10.1.2.3:443") && connects("127.0.0.1:9"));
+        assert_eq!(target.dialled(), Dialled::Others);
+        assert!(!connects("10.1.2.3:443"), "a third connection");
+        assert_eq!(target.reach(None, 0), Some((address("10.1.3.3:443"), Lacking::Grant)));
+    }
+}
