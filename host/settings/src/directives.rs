@@ -13,34 +13,63 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 const ALIASES: [(&str, &str); 4] =
     [("err", "error"), ("fatal", "error"), ("critical", "error"), ("warning", "warn")];
 
-/// Log targets below `muster::` in earlier releases, and the current targets that each stands for.
-const FORMER: [(&str, &[&str]); 23] = [
-    ("cli", &["muster_cli"]),
-    ("cluster", &["muster_cluster"]),
-    ("configs", &["muster_config"]),
-    ("filters", &["muster_registry::filters"]),
-    ("grants", &["muster_registry::grants"]),
-    ("grpc", &["muster_protocols::grpc", "muster_registry::grpc", "muster_config::grpc"]),
-    (
-        "http",
-        &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"],
-    ),
-    ("lists", &["muster_registry::lists"]),
-    ("lookup", &["muster_registry::lookup"]),
-    ("naming", &["muster_registry::naming"]),
-    ("node", &["muster_server::node"]),
-    ("opinions", &["muster_registry::opinions"]),
-    ("overview", &["muster_server::overview"]),
-    ("plugins", &["muster_registry::plugins"]),
-    ("probe", &["muster_registry::probe"]),
-    ("remembered", &["muster_registry::remembered"]),
-    ("rollout", &["muster_registry::rollout"]),
-    ("secrets", &["muster_registry::secrets"]),
-    ("settings", &["muster_settings"]),
-    ("ship", &["muster_trust::ship"]),
-    ("trust", &["muster_trust"]),
-    ("udp", &["muster_registry::udp"]),
-    ("wire", &["muster_registry::wire"]),
+/// Modules that have moved: the old path, and the paths that replace it. Module paths are log targets, so directives
+/// written for an earlier release must keep selecting the same code.
+///
+/// Rows are applied in order, each to the result of those above it. When you move a module that logs, append a row with
+/// the path that it had just before. Never reuse an old path for other code.
+#[rustfmt::skip]
+const MOVED: &[(&str, &[&str])] = &[
+    ("muster::cli", &["muster_cli"]),
+    ("muster::cluster", &["muster_cluster"]),
+    ("muster::configs", &["muster_config"]),
+    ("muster::filters", &["muster_registry::filters"]),
+    ("muster::grants", &["muster_registry::grants"]),
+    ("muster::grpc", &["muster_protocols::grpc", "muster_registry::grpc", "muster_config::grpc"]),
+    ("muster::http", &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"]),
+    ("muster::lists", &["muster_registry::lists"]),
+    ("muster::lookup", &["muster_registry::lookup"]),
+    ("muster::naming", &["muster_registry::naming"]),
+    ("muster::node", &["muster_server::node"]),
+    ("muster::opinions", &["muster_registry::opinions"]),
+    ("muster::overview", &["muster_server::overview"]),
+    ("muster::plugins", &["muster_registry::plugins"]),
+    ("muster::probe", &["muster_registry::probe"]),
+    ("muster::remembered", &["muster_registry::remembered"]),
+    ("muster::rollout", &["muster_registry::rollout"]),
+    ("muster::secrets", &["muster_registry::secrets"]),
+    ("muster::settings", &["muster_settings"]),
+    ("muster::ship", &["muster_trust::ship"]),
+    ("muster::trust", &["muster_trust"]),
+    ("muster::udp", &["muster_registry::udp"]),
+    ("muster::wire", &["muster_registry::wire"]),
+    ("muster_server::cli", &["muster_cli"]),
+    ("muster_raft::conduct", &["muster_raft::consensus::member_state"]),
+    ("muster_raft::copies", &["muster_raft::storage::snapshot_files"]),
+    ("muster_raft::corruption", &["muster_raft::storage::corruption_marker"]),
+    ("muster_raft::db", &["muster_raft::storage::db"]),
+    ("muster_raft::elections", &["muster_raft::consensus::elections"]),
+    ("muster_raft::feed", &["muster_raft::state::change_feed"]),
+    ("muster_raft::file", &["muster_raft::storage::file"]),
+    ("muster_raft::storage::file::unfinished", &["muster_raft::storage::file::incomplete"]),
+    ("muster_raft::install_space", &["muster_raft::space::snapshot_space"]),
+    ("muster_raft::late", &["muster_raft::storage::write_back"]),
+    ("muster_raft::migrate", &["muster_raft::storage::migrate"]),
+    ("muster_raft::peers", &["muster_raft::store::peer_requests"]),
+    ("muster_raft::quarantine", &["muster_raft::state::quarantine"]),
+    ("muster_raft::recover", &["muster_raft::state::recovery"]),
+    ("muster_raft::room", &["muster_raft::space::free_space"]),
+    ("muster_raft::shrink", &["muster_raft::storage::shrink"]),
+    ("muster_raft::snapshot", &["muster_raft::storage::snapshot"]),
+    ("muster_raft::state_machine", &["muster_raft::consensus::state_machine"]),
+    ("muster_raft::store::abandoned", &["muster_raft::store::abandoned_uploads"]),
+    ("muster_raft::transfer_log", &["muster_raft::consensus::snapshot_progress"]),
+    ("muster_wasm::cache", &["muster_wasm::runtime::code_cache"]),
+    ("muster_wasm::call", &["muster_wasm::runtime::call"]),
+    ("muster_wasm::health_check", &["muster_wasm::kinds::health_check"]),
+    ("muster_wasm::loader", &["muster_wasm::runtime::loader"]),
+    ("muster_wasm::plugin", &["muster_wasm::runtime::plugin"]),
+    ("muster_wasm::state", &["muster_wasm::sandbox::guest_state"]),
 ];
 
 /// Directives that the log's parser reads as they were meant.
@@ -55,7 +84,7 @@ impl FromSetting for Directives {
         let text = node.text().ok_or_else(|| wanted(String::new()))?;
         let pieces = text.split(',').map(str::trim).filter(|piece| !piece.is_empty());
         let pieces: Vec<String> = pieces.map(directive).collect::<Result<_, _>>().map_err(wanted)?;
-        let all = pieces.join(",");
+        let all = expand(&pieces, MOVED).join(",");
         if all.is_empty() || EnvFilter::try_new(&all).is_err() {
             return Err(wanted(String::new()));
         }
@@ -79,19 +108,43 @@ fn directive(piece: &str) -> Result<String, String> {
         None if target.is_none() => format!(" (for the module {word} alone, write \"{word}=debug\")"),
         None => String::new(),
     })?;
-    let Some(target) = target else { return Ok(level.to_owned()) };
-    let all: Vec<String> = homes(target).iter().map(|target| format!("{target}={level}")).collect();
-    Ok(all.join(","))
+    Ok(target.map_or_else(|| level.to_owned(), |target| format!("{target}={level}")))
 }
 
-/// The targets that are meant by one: itself, or where a [`FORMER`] module is now.
-fn homes(target: &str) -> Vec<String> {
-    let inside = target.strip_prefix("muster::").unwrap_or_default();
-    let (module, rest) = inside.split_at(inside.find("::").unwrap_or(inside.len()));
-    match FORMER.iter().find(|(former, _)| *former == module) {
-        Some((_, homes)) => homes.iter().map(|home| format!("{home}{rest}")).collect(),
-        None => vec![target.to_owned()],
+/// Rewrites `directives` to the current module paths.
+fn expand(directives: &[String], moved: &[(&str, &[&str])]) -> Vec<String> {
+    let mut all = directives.to_vec();
+    for (old, new) in moved {
+        let (mut inherited, mut named) = (Vec::new(), Vec::new());
+        for directive in all {
+            let target = target_of(&directive);
+            if is_within(target, old) {
+                named.extend(new.iter().map(|new| format!("{new}{}", &directive[old.len()..])));
+                continue;
+            }
+            if is_within(old, target) {
+                // The module has left the selected parent. The log's parser matches targets by plain prefix.
+                let outside = new.iter().filter(|new| !new.starts_with(target));
+                inherited.extend(
+                    outside.map(|new| (target.len(), format!("{new}{}", &directive[target.len()..]))),
+                );
+            }
+            named.push(directive);
+        }
+        // Of two directives for one target the later counts, so the more specific one must come last.
+        inherited.sort_by_key(|(specificity, _)| *specificity);
+        all = inherited.into_iter().map(|(_, directive)| directive).chain(named).collect();
     }
+    all
+}
+
+fn target_of(directive: &str) -> &str {
+    directive.split(['[', '=']).next().unwrap_or_default()
+}
+
+/// Returns whether `path` is `module` or one of its descendants.
+fn is_within(path: &str, module: &str) -> bool {
+    path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
 fn level(word: &str) -> Option<&'static str> {
@@ -132,6 +185,42 @@ mod tests {
             "{http}"
         );
         assert_eq!(read("muster::node=debug,muster=info").unwrap(), "muster_server::node=debug,muster=info");
+    }
+
+    #[test]
+    fn moved_modules_keep_their_log_targets() {
+        assert_eq!(read("muster_raft::late=debug").unwrap(), "muster_raft::storage::write_back=debug");
+        assert_eq!(read("muster_raft::db::open=warn").unwrap(), "muster_raft::storage::db::open=warn");
+        assert_eq!(read("muster_raft=debug").unwrap(), "muster_raft=debug");
+    }
+
+    #[test]
+    fn moves_are_chained_and_parents_keep_their_former_children() {
+        let moved: &[(&str, &[&str])] = &[("a::b::c", &["x"]), ("x::d", &["x::e", "y"])];
+        for (text, expected) in [
+            ("a::b::c::d::f=debug", "x::e::f=debug,y::f=debug"),
+            ("a::b::c::d[span]", "x::e[span],y[span]"),
+            ("a::b::cc=debug", "a::b::cc=debug"),
+            ("a::b::c=debug", "y=debug,x=debug"),
+            ("a::b::c=debug,a=warn", "y=warn,y=debug,x=warn,x=debug,a=warn"),
+            ("a::b=debug,a=warn", "y=warn,y=debug,x=warn,x=debug,a::b=debug,a=warn"),
+        ] {
+            let directives: Vec<_> = text.split(',').map(str::to_owned).collect();
+            assert_eq!(expand(&directives, moved).join(","), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn every_moved_module_ends_at_a_source_file() {
+        let host = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        for (old, _) in MOVED {
+            for target in expand(&[(*old).to_owned()], MOVED) {
+                let (name, module) = target.split_once("::").unwrap_or((&target, "lib"));
+                let source = host.join(name.trim_start_matches("muster_")).join("src");
+                let path = source.join(module.replace("::", "/"));
+                assert!(path.is_dir() || path.with_extension("rs").is_file(), "{old} leads to {target}");
+            }
+        }
     }
 
     #[test]
