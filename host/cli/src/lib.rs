@@ -248,4 +248,31 @@ mod tests {
     fn the_command_line_is_sound() {
         Cli::command().debug_assert();
     }
+
+    #[test]
+    fn former_command_and_flag_names_parse_like_the_current_ones() {
+        for (line, former, current) in [
+            ("access _", "first", "bootstrap"),
+            ("access _ config", "rights", "permissions"),
+            ("access role _ readers ann", "give", "assign"),
+            ("access role _ readers ann", "take", "unassign"),
+            ("access role _ readers dev:*:* r", "allow", "grant"),
+            ("access role _ readers dev:*:* r", "deny", "revoke"),
+            ("access user _ ann", "appoint", "promote"),
+            ("access user _ ann", "dismiss", "demote"),
+            ("audit _ ann", "--by", "--actor"),
+            ("audit _ orders", "--about", "--target"),
+            ("config quota _ 5", "--most", "--max-count"),
+            ("config delete a.yaml _ beta", "--gray", "--beta"),
+            ("plugin run file _ /etc", "--folder", "--directory"),
+            ("plugin record file --out a.trace _ /etc", "--folder", "--directory"),
+            ("plugin fuzz TCP a.trace _ b.trace", "--keep", "--save-trace"),
+        ] {
+            let parse = |name| {
+                let line = format!("muster {}", line.replace('_', name));
+                format!("{:?}", Cli::try_parse_from(line.split(' ')).unwrap())
+            };
+            assert_eq!(parse(former), parse(current));
+        }
+    }
 }

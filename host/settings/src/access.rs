@@ -43,12 +43,12 @@ impl Default for Access {
 impl Access {
     pub(super) fn read(section: &mut Section<'_>) -> Self {
         let default = Self::default();
-        let first_password: Option<String> = section.optional("first-password");
+        let first_password: Option<String> = section.optional("bootstrap-password");
         Self {
             clients: section.get("clients", default.clients),
             administration: section.get("administration", default.administration),
             token_life: section.within(
-                "token-life",
+                "token-ttl",
                 default.token_life,
                 &(Duration::from_secs(60)..=Duration::from_secs(30 * 24 * 3600)),
             ),

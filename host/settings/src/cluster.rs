@@ -24,7 +24,7 @@ impl Cluster {
         Self {
             secret: secret.as_deref().map(Secret::new),
             bind: section.optional("bind"),
-            expect: section.optional("expect"),
+            expect: section.optional("bootstrap-expect"),
         }
     }
 }

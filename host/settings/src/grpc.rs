@@ -144,7 +144,11 @@ impl Grpc {
                 default.max_message,
                 &(Bytes(1024)..=Bytes::mib(1024)),
             ),
-            max_held: section.within("max-held", default.max_held, &(Bytes::mib(1)..=Bytes::mib(1 << 20))),
+            max_held: section.within(
+                "max-buffered",
+                default.max_held,
+                &(Bytes::mib(1)..=Bytes::mib(1 << 20)),
+            ),
             max_connections: section.get("max-connections", default.max_connections),
             max_connections_per_client: section
                 .get("max-connections-per-client", default.max_connections_per_client),

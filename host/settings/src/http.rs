@@ -62,7 +62,11 @@ impl Http {
             max_connections: section.get("max-connections", default.max_connections),
             header_timeout: section.within("header-timeout", default.header_timeout, &WAIT),
             request_timeout: section.within("request-timeout", default.request_timeout, &WAIT),
-            grace: section.within("grace", default.grace, &(Duration::ZERO..=Duration::from_secs(3600))),
+            grace: section.within(
+                "shutdown-timeout",
+                default.grace,
+                &(Duration::ZERO..=Duration::from_secs(3600)),
+            ),
             tls: section.section("tls", PortTls::read),
         };
         if read.context_path == "/" {

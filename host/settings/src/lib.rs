@@ -18,6 +18,7 @@ mod naming;
 mod node;
 mod plugins;
 mod reader;
+mod renamed;
 mod secrets;
 mod tree;
 mod values;
@@ -196,6 +197,7 @@ impl Settings {
         };
         let variables: Vec<(String, String)> = variables.into_iter().collect();
         notes.problems.borrow_mut().extend(tree::overlay(&mut table, &variables));
+        notes.problems.borrow_mut().extend(renamed::normalize(&mut table));
         let mut root = Section::root(table, notes);
         let mut settings = Self {
             node: root.section("node", Node::read),

@@ -36,8 +36,8 @@ const RENAMED: &[(&str, &str)] = &[
     ("address.server.port", "write lookup.type = \"address-server\" and its address into [lookup.settings]"),
     ("address.server.url", "write lookup.type = \"address-server\" and its address into [lookup.settings]"),
     ("nacos.core.auth.enabled", "write access.clients = \"login\""),
-    ("nacos.core.auth.plugin.nacos.token.expire.seconds", "write access.token-life = \"5h\""),
-    ("nacos.core.auth.default.token.expire.seconds", "write access.token-life = \"5h\""),
+    ("nacos.core.auth.plugin.nacos.token.expire.seconds", "write access.token-ttl = \"5h\""),
+    ("nacos.core.auth.default.token.expire.seconds", "write access.token-ttl = \"5h\""),
     (
         "nacos.core.auth.plugin.nacos.token.secret.key",
         "there is none to choose: the cluster draws what it signs tokens with; remove it",

@@ -205,8 +205,8 @@ fn rollout(section: &mut Section<'_>) -> Limits {
         mismatches: share(section, "mismatches", default.mismatches),
         faults: share(section, "faults", default.faults),
         slowdown: section.get("slowdown", default.slowdown),
-        slack: time(section, "slack", default.slack),
-        patience: time(section, "patience", default.patience),
+        slack: time(section, "latency-tolerance", default.slack),
+        patience: time(section, "stall-timeout", default.patience),
         probation: time(section, "probation", default.probation),
     }
 }

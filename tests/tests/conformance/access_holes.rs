@@ -227,7 +227,7 @@ fn a044_a_first_password_that_is_in_manuals_is_refused_by_name() {
     let checked = Command::new(binary()).arg("check-config").arg(&file).output().unwrap();
     let said = String::from_utf8_lossy(&checked.stderr).into_owned();
     assert!(
-        !checked.status.success() && said.contains("access.first-password: this password is in manuals"),
+        !checked.status.success() && said.contains("access.bootstrap-password: this password is in manuals"),
         "{said}"
     );
 }

@@ -16,10 +16,10 @@ pub(crate) struct Audit {
     #[arg(long, short = 'n', default_value_t = 50)]
     last: usize,
     /// Only what this user did; of a key key:NAME
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "actor", alias = "by", value_name = "NAME")]
     by: Option<String>,
     /// Only what holds this text, such as the name of a service
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long = "target", alias = "about", value_name = "TEXT")]
     about: Option<String>,
     /// How the health of instances turned, and why, instead of what people and plugins changed
     #[arg(long)]

@@ -22,7 +22,8 @@ pub(super) enum Command {
     ///
     /// On the machine of a member, as the user that the node runs as: the node names a file that only that user can read, and its
     /// text is the proof. From elsewhere, save the text of that file and name it with --token-file.
-    First(login::First),
+    #[command(alias = "first")]
+    Bootstrap(login::First),
     /// Say who you are to the node, and whether you administer
     Whoami {
         #[command(flatten)]
@@ -42,7 +43,8 @@ pub(super) enum Command {
         server: Server,
     },
     /// List every request that a node answers, with the right that it needs
-    Rights {
+    #[command(alias = "rights")]
+    Permissions {
         /// Only those with this text in them, such as config
         text: Option<String>,
     },
@@ -76,7 +78,7 @@ fn done(work: impl Future<Output = Result<u8, String>>) -> Result<u8, Failure> {
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
     done(async {
         match command {
-            Command::First(first) => first.run().await?,
+            Command::Bootstrap(first) => first.run().await?,
             Command::Whoami { server } => {
                 let me = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
                 let name = me["name"].as_str().unwrap_or("nobody in particular");
@@ -91,7 +93,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 print_line(&format!("{word}: {}", answer["why"].as_str().unwrap_or_default()));
                 return Ok(if is_allowed { exit::OK } else { exit::FAILED });
             }
-            Command::Rights { text } => {
+            Command::Permissions { text } => {
                 for Api { asked, what, right } in apis() {
                     let line = format!("{asked:<6}  {right:<18}  {what}");
                     if text.as_ref().is_none_or(|text| line.to_lowercase().contains(&text.to_lowercase())) {

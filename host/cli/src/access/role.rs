@@ -20,15 +20,19 @@ pub(crate) enum Command {
         output: Output,
     },
     /// Give a role to a user; it begins with the first who has it
-    Give(Bound),
+    #[command(alias = "give")]
+    Assign(Bound),
     /// Take a role from a user
-    Take(Bound),
+    #[command(alias = "take")]
+    Unassign(Bound),
     /// Let a role do something
     ///
     /// Example: muster access role allow readers 'dev:*:*' r
-    Allow(Permission),
+    #[command(alias = "allow")]
+    Grant(Permission),
     /// Let it do so no more
-    Deny(Permission),
+    #[command(alias = "deny")]
+    Revoke(Permission),
 }
 
 #[derive(Debug, clap::Args)]
@@ -55,10 +59,10 @@ impl Command {
     pub(super) async fn run(self) -> Result<(), String> {
         match self {
             Self::List { server, output } => list(&server, output).await,
-            Self::Give(bound) => bind(bound, Method::POST, "given to").await,
-            Self::Take(bound) => bind(bound, Method::DELETE, "taken from").await,
-            Self::Allow(permission) => permit(permission, Method::POST, "may now").await,
-            Self::Deny(permission) => permit(permission, Method::DELETE, "may no more").await,
+            Self::Assign(bound) => bind(bound, Method::POST, "given to").await,
+            Self::Unassign(bound) => bind(bound, Method::DELETE, "taken from").await,
+            Self::Grant(permission) => permit(permission, Method::POST, "may now").await,
+            Self::Revoke(permission) => permit(permission, Method::DELETE, "may no more").await,
         }
     }
 }

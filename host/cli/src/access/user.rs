@@ -30,9 +30,11 @@ pub(crate) enum Command {
     /// Give a user another password: his logins end at once
     Password(Named),
     /// Let a user administer the cluster
-    Appoint(Named),
+    #[command(alias = "appoint")]
+    Promote(Named),
     /// Let him do so no more
-    Dismiss(Named),
+    #[command(alias = "dismiss")]
+    Demote(Named),
 }
 
 #[derive(Debug, clap::Args)]
@@ -52,8 +54,8 @@ impl Command {
             }
             Self::Password(named) => (named, Method::PUT, USER, "has another password"),
             Self::Remove(named) => (named, Method::DELETE, USER, "removed"),
-            Self::Appoint(named) => (named, Method::POST, APPOINTED, "administers this cluster now"),
-            Self::Dismiss(named) => (named, Method::DELETE, APPOINTED, "administers it no more"),
+            Self::Promote(named) => (named, Method::POST, APPOINTED, "administers this cluster now"),
+            Self::Demote(named) => (named, Method::DELETE, APPOINTED, "administers it no more"),
         };
         let Named { name, server } = named;
         let field = match (&method, path) {

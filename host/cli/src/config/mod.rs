@@ -39,7 +39,7 @@ pub(super) enum Command {
         #[command(flatten)]
         of: Of,
         /// Remove only the version for some clients that has this name; explain config lists them
-        #[arg(long, value_name = "VERSION", value_parser = text::some)]
+        #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = text::some)]
         gray: Option<String>,
     },
     /// List configurations

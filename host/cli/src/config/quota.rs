@@ -11,7 +11,7 @@ pub(crate) struct Quota {
     #[command(flatten)]
     place: Place,
     /// How many there may be; 0 for any number
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
     most: Option<u64>,
     /// Bytes that a text may have; 0 for 10 MiB
     #[arg(long, value_name = "BYTES")]

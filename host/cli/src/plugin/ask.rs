@@ -39,7 +39,7 @@ pub(crate) struct Ask {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Member lookup: the folder of the files that its manifest names; left out: that of the settings file, or this one
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long = "directory", alias = "folder", value_name = "FOLDER")]
     folder: Option<PathBuf>,
     /// Push filter: the list, JSON as in `[{"address":"10.0.0.1","port":80,"cluster":"a","metadata":{"zone":"b"}}]`
     #[arg(long, value_name = "FILE")]

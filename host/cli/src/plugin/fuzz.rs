@@ -37,7 +37,7 @@ pub(crate) struct Fuzz {
     #[arg(long, value_name = "WAY", value_enum)]
     may_pass: Vec<Dead>,
     /// Keep the first trace that broke a rule here
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "save-trace", alias = "keep", value_name = "FILE")]
     keep: Option<PathBuf>,
     /// Print JSON
     #[arg(long)]

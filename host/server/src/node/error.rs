@@ -49,7 +49,7 @@ pub enum StartError {
     #[error(transparent)]
     ClusterSecret(#[from] WeakSecret),
     /// The password of the first administrator cannot be one.
-    #[error("access.first-password: {0}")]
+    #[error("access.bootstrap-password: {0}")]
     FirstPassword(#[from] PasswordError),
     /// A limit for something that nobody can ask.
     #[error("limits.apis.{api:?}: there is no such API{}; `muster access rights` lists them", .near.as_ref().map_or_else(String::new, |near| format!("; did you mean {near:?}?")))]
