@@ -1,7 +1,6 @@
 //! The registry: services and their instances, checks, pushes, lookups, filters and the versions of plugins, with what HTTP and
 //! gRPC answer for them. A thin shell of tasks around the rules in `muster-core`.
 
-pub mod agreed;
 pub mod encoded;
 pub mod filters;
 pub mod grants;
@@ -11,11 +10,12 @@ pub mod lists;
 pub mod lookup;
 pub mod naming;
 pub mod opinions;
-pub mod plugins;
 pub mod probe;
 pub mod remembered;
-pub mod rollout;
-pub mod secrets;
+pub mod rollout_target;
 pub mod shutdown;
 pub mod udp;
 pub mod wire;
+
+pub use muster_rollout::{self as rollout, desired_state as agreed, plugins};
+pub use muster_settings::plugin_secrets as secrets;

@@ -70,6 +70,13 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_wasm::loader", &["muster_wasm::runtime::loader"]),
     ("muster_wasm::plugin", &["muster_wasm::runtime::plugin"]),
     ("muster_wasm::state", &["muster_wasm::sandbox::guest_state"]),
+    ("muster_registry::rollout", &["muster_rollout"]),
+    ("muster_registry::plugins", &["muster_rollout::plugins"]),
+    ("muster_registry::secrets", &["muster_settings::plugin_secrets"]),
+    ("muster_rollout::commands", &["muster_rollout::task::commands"]),
+    ("muster_rollout::together", &["muster_rollout::task::cluster"]),
+    ("muster_rollout::plugin", &["muster_rollout::preparation"]),
+    ("muster_rollout::story", &["muster_rollout::history"]),
 ];
 
 /// Directives that the log's parser reads as they were meant.
@@ -191,6 +198,8 @@ mod tests {
     fn moved_modules_keep_their_log_targets() {
         assert_eq!(read("muster_raft::late=debug").unwrap(), "muster_raft::storage::write_back=debug");
         assert_eq!(read("muster_raft::db::open=warn").unwrap(), "muster_raft::storage::db::open=warn");
+        assert_eq!(read("muster::rollout=debug").unwrap(), "muster_rollout=debug");
+        assert!(read("muster_registry=debug").unwrap().contains("muster_rollout=debug"));
         assert_eq!(read("muster_raft=debug").unwrap(), "muster_raft=debug");
     }
 

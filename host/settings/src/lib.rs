@@ -16,6 +16,7 @@ mod limits;
 mod nacos;
 mod naming;
 mod node;
+pub mod plugin_secrets;
 mod plugins;
 mod reader;
 mod renamed;

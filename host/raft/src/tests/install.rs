@@ -4,7 +4,7 @@ use super::damage::{content, content_key, open, publish};
 use super::nobody;
 use crate::consensus::member_state::Conduct;
 use crate::consensus::state_machine::StateMachine;
-use crate::offline::inspect;
+use crate::offline::examine;
 use crate::schema::records::{LogIdRecord, VoteRecord};
 use crate::schema::tables::{LOG, meta, row_key};
 use crate::state::change_feed::Publisher;

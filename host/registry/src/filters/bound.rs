@@ -180,14 +180,3 @@ pub(crate) fn filter(plugin: &str, bound: Bound) -> Result<settings::Filter, Bin
         settings,
     })
 }
-
-impl Agreed {
-    /// What push filters are bound to, in the order of their names.
-    pub(crate) fn bound(&self) -> Vec<(String, Bound)> {
-        let rows = self.all();
-        let filters = rows.iter().filter(|((kind, _), _)| *kind == PluginKind::PushFilter);
-        filters
-            .flat_map(|((_, name), row)| row.bound.iter().map(|bound| (name.clone(), bound.clone())))
-            .collect()
-    }
-}

@@ -20,6 +20,7 @@ use muster_registry::lookup::LookupHandle;
 use muster_registry::naming::{self, Executors, NamingHandle, Published, Pusher, Requests};
 use muster_registry::plugins::PluginsError;
 use muster_registry::rollout::{self, Files, Lives, Rollouts};
+use muster_registry::rollout_target::RolloutTarget;
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_registry::{grpc, http, opinions, probe};
 use muster_wasm::PluginHost;
@@ -101,12 +102,10 @@ pub(super) async fn start(
     let versions = rollout::Parts {
         plugins: plugins.clone(),
         secrets: secrets.clone(),
-        naming: naming.clone(),
         agreed: agreed.clone(),
         store: store.clone(),
         links: links.clone(),
-        published: Arc::clone(&published),
-        binder: binder.clone(),
+        registry: Arc::new(RolloutTarget { published: Arc::clone(&published), binder: binder.clone() }),
         clock: clock.clone(),
     };
     let files = kept.files();

@@ -3,12 +3,11 @@
 use super::page_checksums::PageChecksums;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
-use std::fmt;
 use std::fs::File;
-use std::io;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fmt, io};
 
 static FSYNCS: AtomicU64 = AtomicU64::new(0);
 

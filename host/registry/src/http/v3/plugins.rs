@@ -2,7 +2,6 @@
 
 use super::V3;
 use crate::http::Plugins;
-use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::reply;
 use crate::http::router::{GET, Outcome, POST, Routes, Run};
@@ -10,7 +9,6 @@ use crate::rollout::{Package, RolloutError, VERSIONS, Versions, Wish, retry_in};
 use bytes::Bytes;
 use muster_core::access::{Place, Thing};
 use muster_core::plugin::{PluginKind, SettingKind, SettingSpec};
-use muster_core::rollout::NotNow;
 use muster_protocols::http::Call;
 use muster_protocols::later;
 use muster_trust as trust;
@@ -183,25 +181,5 @@ fn whom(call: &Call<'_, Plugins>) -> Result<(PluginKind, String), ApiError> {
         0 => Err(RolloutError::Unknown { name, kind }.into()),
         1 => Ok(found.swap_remove(0)),
         _ => Err(RolloutError::Ambiguous { name }.into()),
-    }
-}
-
-impl From<RolloutError> for ApiError {
-    fn from(error: RolloutError) -> Self {
-        match error {
-            RolloutError::Unknown { .. } => Self::not_found(codes::RESOURCE_NOT_FOUND, error.to_string()),
-            RolloutError::Ambiguous { .. }
-            | RolloutError::NoCandidate { .. }
-            | RolloutError::NotNow {
-                source: NotNow::NotValidated | NotNow::IsActive | NotNow::IsOver, ..
-            }
-            | RolloutError::NoPrevious { .. }
-            | RolloutError::IsActive { .. }
-            | RolloutError::NotTrusted { .. }
-            | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
-            RolloutError::Previous { .. } => Self::fault(&error),
-            RolloutError::Kept(_) => Self::internal(&error),
-            RolloutError::Busy | RolloutError::Stopping | RolloutError::Agree(_) => Self::unavailable(&error),
-        }
     }
 }

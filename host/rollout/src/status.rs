@@ -1,7 +1,7 @@
 //! What operators see of the versions of a plugin.
 
-use super::story::Story;
-use super::trial::Trial;
+use crate::comparison::Trial;
+use crate::history::{Event, Story};
 use muster_core::Millis;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{Digests, Reason, Rollout, Seen, Stage};
@@ -74,7 +74,7 @@ pub struct Failed {
 }
 
 impl CandidateView {
-    pub(super) fn new(
+    pub(crate) fn new(
         digests: Digests,
         rollout: Rollout,
         seen: Seen,
@@ -135,4 +135,10 @@ fn of_members(name: &str, waiting: Option<&[String]>) -> String {
 
 fn without_waiting(what: &str, name: &str) -> String {
     format!("{what}: `muster plugin rollout {name} --to active` switches without waiting")
+}
+
+impl From<&Failed> for Event {
+    fn from(failed: &Failed) -> Self {
+        Self::Failed(failed.stage, failed.reason.clone(), failed.example.clone())
+    }
 }

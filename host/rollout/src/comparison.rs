@@ -20,12 +20,12 @@ pub struct Trials(Arc<ArcSwap<BTreeMap<String, Arc<Trial>>>>);
 
 impl Trials {
     /// That of the plugin `name`; there is none most of the time.
-    pub(crate) fn of(&self, name: &str) -> Option<Arc<Trial>> {
+    pub fn of(&self, name: &str) -> Option<Arc<Trial>> {
         let all: Guard<_> = self.0.load();
         if all.is_empty() { None } else { all.get(name).cloned() }
     }
 
-    pub(super) fn set(&self, name: &str, trial: Option<Arc<Trial>>) {
+    pub(crate) fn set(&self, name: &str, trial: Option<Arc<Trial>>) {
         let mut all = BTreeMap::clone(&self.0.load());
         match trial {
             Some(trial) => drop(all.insert(name.to_owned(), trial)),
@@ -36,7 +36,7 @@ impl Trials {
 }
 
 /// What a candidate does for one probe.
-pub(crate) enum Lane {
+pub enum Lane {
     /// nothing
     Active,
     /// it runs beside the active version
@@ -50,9 +50,11 @@ pub(crate) enum Lane {
 }
 
 /// A call, as far as it is counted.
-pub(crate) struct Call<'a> {
-    pub(crate) result: Result<Outcome, &'a PluginError>,
-    pub(crate) took: Duration,
+pub struct Call<'a> {
+    /// The outcome, or the fault of the plugin.
+    pub result: Result<Outcome, &'a PluginError>,
+    /// The duration of the call.
+    pub took: Duration,
 }
 
 impl Call<'_> {
@@ -79,10 +81,11 @@ fn speaks_against(error: &PluginError) -> bool {
 }
 
 /// One candidate in one stage.
-pub(crate) struct Trial {
+pub struct Trial {
     /// the version that is not active: the candidate, or the former one while the candidate is on probation
-    pub(crate) check: HealthCheck,
-    pub(crate) descriptor: Arc<Descriptor>,
+    pub check: HealthCheck,
+    /// The descriptor of that version.
+    pub descriptor: Arc<Descriptor>,
     stage: Stage,
     shadow_share: u64,
     probes: AtomicU64,
@@ -113,7 +116,7 @@ impl std::fmt::Debug for Trial {
 }
 
 impl Trial {
-    pub(super) fn new(check: HealthCheck, stage: Stage, shadow_share: u16) -> Self {
+    pub(crate) fn new(check: HealthCheck, stage: Stage, shadow_share: u16) -> Self {
         let zero = || AtomicU64::new(0);
         Self {
             descriptor: check.descriptor(),
@@ -140,7 +143,7 @@ impl Trial {
 
     /// What it does for the next probe of `target`. `is_called_off`: whether an operator wants no instance to turn by
     /// this plugin. `has_room`: whether calls that nobody waits for may begin.
-    pub(crate) fn lane(&self, target: &Target, is_called_off: bool, has_room: impl Fn() -> bool) -> Lane {
+    pub fn lane(&self, target: &Target, is_called_off: bool, has_room: impl Fn() -> bool) -> Lane {
         let place = || self.shadows.clone().try_acquire_owned().ok().filter(|_| has_room());
         let beside = || place().map_or(Lane::Active, Lane::Shadow);
         match self.stage {
@@ -160,7 +163,7 @@ impl Trial {
     }
 
     /// Whether the other version need not be asked. Who called the active one off meant the former one, too.
-    pub(crate) fn counts(&self, candidate: &Call<'_>) -> bool {
+    pub fn counts(&self, candidate: &Call<'_>) -> bool {
         let is_called_off = matches!(candidate.result, Err(PluginError::CalledOff { .. }));
         is_called_off || worth(self.stage, candidate.outcome()) == Worth::Counts
     }
@@ -169,7 +172,7 @@ impl Trial {
     ///
     /// Where neither has an answer, that speaks against the target or its settings: no service keeps a version away from
     /// the others by breaking every one.
-    pub(crate) fn judged(&self, target: &Target, candidate: &Call<'_>, other: Option<&Call<'_>>) {
+    pub fn judged(&self, target: &Target, candidate: &Call<'_>, other: Option<&Call<'_>>) {
         self.count(candidate, other);
         // On probation the former version is asked where there was no answer: there is nothing to compare.
         if let Some(active) = other.filter(|_| self.stage != Stage::Probation) {
@@ -178,18 +181,18 @@ impl Trial {
     }
 
     /// The candidate is the active version and judged a target, which the former one looked at beside it.
-    pub(crate) fn watched(&self, target: &Target, candidate: &Call<'_>, former: &Call<'_>) {
+    pub fn watched(&self, target: &Target, candidate: &Call<'_>, former: &Call<'_>) {
         self.count(candidate, Some(former));
         self.compare(target, candidate, former);
     }
 
     /// Whether no target that it passed was shown to it as it would be if it were ill.
-    pub(crate) fn is_unshown(&self) -> bool {
+    pub fn is_unshown(&self) -> bool {
         !self.was_shown.load(Ordering::Relaxed) && !self.was_fooled.load(Ordering::Relaxed)
     }
 
     /// Has the candidate meet a target that it passed as it would be if it were ill, once.
-    pub(crate) async fn show_spoilt(&self, call: CheckCall) {
+    pub async fn show_spoilt(&self, call: CheckCall) {
         if self.showing.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -250,14 +253,14 @@ impl Trial {
     }
 
     /// The active version was called: what the candidate's times are compared with.
-    pub(crate) fn active_took(&self, active: &Call<'_>) {
+    pub fn active_took(&self, active: &Call<'_>) {
         if active.result.is_ok() {
             self.active_times.answered(active.took);
         }
     }
 
     /// What was counted so far.
-    pub(super) fn seen(&self) -> Seen {
+    pub(crate) fn seen(&self) -> Seen {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Seen {
             answers: load(&self.answers),
@@ -274,7 +277,7 @@ impl Trial {
     }
 
     /// The first thing that spoke against it.
-    pub(super) fn example(&self) -> Option<&str> {
+    pub(crate) fn example(&self) -> Option<&str> {
         self.example.get().map(String::as_str)
     }
 }

@@ -1,12 +1,14 @@
 //! The node's part in what the members decide together: it follows what they have agreed on, and says what it found.
 
-use super::kept::Origin;
-use super::plugin::{Bond, Plugin};
-use super::task::{Task, failed};
-use super::view::MembersView;
-use super::{Reply, RolloutError};
-use crate::naming::NamingHandle;
+use crate::RolloutError;
+use crate::candidate::{Bond, Plugin};
+use crate::handle::Reply;
+use crate::package::Origin;
 use crate::plugins::Identity;
+use crate::registry::Registry;
+use crate::status::MembersView;
+use crate::task::Task;
+use crate::task::rollback::failed;
 use muster_core::Millis;
 use muster_core::audit::By;
 use muster_core::persist::Command;
@@ -14,32 +16,32 @@ use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
     Act, Coming, Decision, Digests, Push, Reason, Stage, Wanted, Withdrawn, may_activate,
 };
-use muster_raft::{Behalf, ProposeError, Role};
+use muster_raft::{Behalf, ProposeError, Role, Store};
 use std::collections::BTreeSet;
 
 /// Who changes a version that goes its way without an operator, in the record of changes.
 const ITSELF: &str = "plugin rollout";
 
 /// Something that is to be said to all members.
-pub(super) struct Saying {
-    pub(super) whom: Identity,
-    pub(super) act: Act,
+pub(crate) struct Saying {
+    pub(crate) whom: Identity,
+    pub(crate) act: Act,
     /// the operator who waits for it
-    pub(super) reply: Option<Reply>,
+    pub(crate) reply: Option<Reply>,
 }
 
 /// It was said, or could not be.
-pub(super) struct Said {
+pub(crate) struct Said {
     saying: Saying,
     told: Result<(), ProposeError>,
 }
 
 impl Saying {
     /// `date`: of now, for the record of changes. What an operator does has its entry by whoever let him in.
-    pub(super) async fn run(self, naming: NamingHandle, date: Millis) -> Said {
+    pub(crate) async fn run(self, store: &Store, registry: &dyn Registry, date: Millis) -> Said {
         let (kind, name) = self.whom.clone();
         let is_change = !matches!(self.act, Act::Ready { .. });
-        let telling = naming.carry_out(Command::Plugin { kind, name, act: self.act.clone() });
+        let telling = store.propose(Command::Plugin { kind, name, act: self.act.clone() });
         let told = if self.reply.is_none() && is_change {
             let by = By { name: Some(ITSELF.into()), from: "".into() };
             Behalf::of(by, date).cover(telling).await
@@ -47,13 +49,13 @@ impl Saying {
             telling.await
         };
         // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
-        let _ = naming.step(|_, _| ()).await;
+        registry.sync().await;
         Said { saying: self, told: told.map(drop) }
     }
 }
 
 /// Who has a say.
-pub(super) struct Group {
+pub(crate) struct Group {
     node: u64,
     leads: bool,
     /// voters of the Raft group that this node has a connection to, and itself
@@ -62,7 +64,7 @@ pub(super) struct Group {
 }
 
 impl Task {
-    pub(super) fn group(&self) -> Group {
+    pub(crate) fn group(&self) -> Group {
         let status = self.parts.store.status();
         let connected = self.parts.links.as_ref().map(|links| links.connected()).unwrap_or_default();
         let is_alive = |id: &u64| *id == status.node_id || connected.contains(id);
@@ -76,7 +78,7 @@ impl Task {
     }
 
     /// How far the members are with the candidate of a plugin.
-    pub(super) fn members(&self, whom: &Identity, group: &Group) -> Option<MembersView> {
+    pub(crate) fn members(&self, whom: &Identity, group: &Group) -> Option<MembersView> {
         let row = self.parts.agreed.get(whom)?;
         let coming = row.candidate.as_ref().filter(|_| group.voters > 1)?;
         let waiting = group.alive.iter().filter(|id| !coming.ready.contains_key(id));
@@ -87,7 +89,7 @@ impl Task {
     }
 
     /// Whether all members want this version already, or wait for it.
-    pub(super) fn is_wanted(&self, whom: &Identity, digests: &Digests) -> bool {
+    pub(crate) fn is_wanted(&self, whom: &Identity, digests: &Digests) -> bool {
         let row = self.parts.agreed.get(whom);
         row.is_some_and(|row| {
             let coming = row.candidate.as_ref().map(|coming| &coming.version);
@@ -96,7 +98,7 @@ impl Task {
     }
 
     /// Something was said, or could not be.
-    pub(super) async fn said(&mut self, Said { saying, told }: Said) {
+    pub(crate) async fn said(&mut self, Said { saying, told }: Said) {
         let Saying { whom, act, reply } = saying;
         self.speaking.remove(&whom);
         self.follow(&whom).await;
@@ -119,7 +121,7 @@ impl Task {
     // What was found here.
 
     /// Says what the members have not heard yet.
-    pub(super) fn speak(&mut self) {
+    pub(crate) fn speak(&mut self) {
         let group = self.group();
         for (whom, row) in self.parts.agreed.all().iter() {
             let Some(plugin) = self.plugins.get_mut(whom) else { continue };
@@ -132,7 +134,7 @@ impl Task {
     }
 
     /// What an operator who rolls back here wants of all members; none where it is the affair of this node alone.
-    pub(super) fn withdrawal(&mut self, whom: &Identity) -> Result<Option<Act>, RolloutError> {
+    pub(crate) fn withdrawal(&mut self, whom: &Identity) -> Result<Option<Act>, RolloutError> {
         let why = || Reason::Operator.to_string();
         let candidate = self.candidate(whom);
         if let Some(serial) = candidate.as_ref().and_then(|candidate| candidate.agreed()) {
@@ -150,14 +152,14 @@ impl Task {
 
     // What the members have agreed on.
 
-    pub(super) async fn follow_all(&mut self) {
+    pub(crate) async fn follow_all(&mut self) {
         for whom in self.parts.agreed.all().keys() {
             self.follow(whom).await;
         }
     }
 
     /// Brings one plugin to where the members want it.
-    pub(super) async fn follow(&mut self, whom: &Identity) {
+    pub(crate) async fn follow(&mut self, whom: &Identity) {
         let Some(row) = self.parts.agreed.get(whom) else { return };
         if let Some(plugin) = self.plugins.get_mut(whom) {
             let is_over = |serial: u64| !can_withdraw(&row, serial);
@@ -167,7 +169,7 @@ impl Task {
         self.follow_active(whom, &row).await;
         self.follow_candidate(whom, &row).await;
         if whom.0 == PluginKind::PushFilter {
-            self.parts.binder.follow().await;
+            self.parts.registry.rebind_filters().await;
         }
     }
 
@@ -178,7 +180,7 @@ impl Task {
         // A bundled one has no file: its entry only says this.
         self.kept.entry(whom, Origin::Installed).called_off = off;
         self.save().await;
-        self.parts.binder.push_again(whom).await;
+        self.parts.registry.push_filtered_lists(whom).await;
         tracing::warn!(plugin = whom.1, off, "a plugin was put into quarantine, or let out");
     }
 
@@ -239,7 +241,7 @@ impl Task {
         let Some(plugin) = self.plugins.get_mut(whom) else {
             return self.go_back(whom).await;
         };
-        let on_probation = |one: &mut super::plugin::Candidate| one.rollout.stage() == Stage::Probation;
+        let on_probation = |one: &mut crate::candidate::Candidate| one.rollout.stage() == Stage::Probation;
         if let Some(mut candidate) = plugin.candidate.take_if(on_probation) {
             candidate.rollout.withdraw(self.parts.clock.now());
             if let Some(gone) = gone {

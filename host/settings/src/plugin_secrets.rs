@@ -63,7 +63,7 @@ pub struct Secrets {
 }
 
 /// Which secrets health checks may have, by the name of the check.
-pub(crate) type SecretGrants = BTreeMap<String, BTreeSet<String>>;
+pub type SecretGrants = BTreeMap<String, BTreeSet<String>>;
 
 /// The same by the command line, on all members. A name that a shell could take for something else is of whoever
 /// registers services, and not repeated where it may be pasted.
@@ -119,7 +119,7 @@ impl Secrets {
     }
 
     /// From now on, for every clone of this, the check of that name may have these and no others.
-    pub(crate) fn grant(&self, check: &str, names: BTreeSet<String>) {
+    pub fn grant(&self, check: &str, names: BTreeSet<String>) {
         self.granted.rcu(|granted| {
             let mut granted = BTreeMap::clone(granted);
             granted.insert(check.to_owned(), names.clone());
@@ -128,7 +128,7 @@ impl Secrets {
     }
 
     /// What is granted now; another one after each change of that or of the secrets.
-    pub(crate) fn granted(&self) -> Arc<SecretGrants> {
+    pub fn granted(&self) -> Arc<SecretGrants> {
         self.granted.load_full()
     }
 

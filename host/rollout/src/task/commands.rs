@@ -1,17 +1,17 @@
 //! What operators ask for: answered at once, or when all members have been told.
 
-use super::kept::Origin;
-use super::package::{Package, admit};
-use super::story::Event;
-use super::task::Task;
-use super::together::Saying;
-use super::{Command, RolloutError, Wish};
+use crate::handle::Command;
+use crate::history::Event;
+use crate::package::{Origin, Package, admit};
 use crate::plugins::Identity;
+use crate::task::Task;
+use crate::task::cluster::Saying;
+use crate::{RolloutError, Wish};
 use muster_core::rollout::{Act, Decision, Digests, Push, Reason, Stage};
 
 impl Task {
     /// Answers an operator: at once, or when all members have been told.
-    pub(super) async fn wished(&mut self, Command { whom, wish, by, reply }: Command) {
+    pub(crate) async fn wished(&mut self, Command { whom, wish, by, reply }: Command) {
         self.note(&whom, &wish, by);
         let act = match wish {
             Wish::Install { package, approved } if self.lies_here(&whom, &package) => {
@@ -61,7 +61,7 @@ impl Task {
     }
 
     /// What is to be said to all members so that this version comes. Its files are here from now on.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &mut self,
         whom: &Identity,
         package: Package,
@@ -75,7 +75,7 @@ impl Task {
     }
 
     /// A version of the folder of a node that is alone.
-    pub(super) async fn install_own(
+    pub(crate) async fn install_own(
         &mut self,
         whom: &Identity,
         package: Package,

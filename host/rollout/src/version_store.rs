@@ -3,8 +3,7 @@
 //! `DATA/plugins/SHA256.wasm` and `SHA256.toml` are named after what is in them; `wanted.json` says which of them each
 //! plugin uses. What is there and does not have its digest is an error: nothing falls back to another version unseen.
 
-use super::files::Files;
-use super::package::{Package, sha256};
+use crate::package::{Origin, Package, sha256};
 use crate::plugins::{Identity, KeptError};
 use bytes::Bytes;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
@@ -13,68 +12,57 @@ use muster_core::rollout::Digests;
 use muster_trust::{self as trust, Statement};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// The folder in the data directory.
-pub(super) const FOLDER: &str = "plugins";
-pub(super) const WANTED: &str = "wanted.json";
+pub(crate) const FOLDER: &str = "plugins";
+pub(crate) const WANTED: &str = "wanted.json";
 const FORMAT: u32 = 1;
 
 /// What a signature of this version is over, and what it is approved by.
-pub(super) fn statement_of(version: &Digests) -> Statement {
+pub(crate) fn statement_of(version: &Digests) -> Statement {
     Statement::of_digests(&version.component, &version.manifest)
 }
 
 /// The names of the files of a version: component, manifest, and signatures where there are any.
-pub(super) fn files_of(version: &Digests) -> impl Iterator<Item = String> {
+pub(crate) fn files_of(version: &Digests) -> impl Iterator<Item = String> {
     let signature = version.signature.as_ref().map(|one| format!("{one}.sig"));
     [format!("{}.wasm", version.component), format!("{}.toml", version.manifest)].into_iter().chain(signature)
-}
-
-/// Where a version came from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Origin {
-    /// `plugins.directory`; it goes with its file
-    Folder,
-    /// the API
-    Installed,
 }
 
 /// The versions of one plugin. None means the bundled one, or none at all where no bundled one has the name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Entry {
-    kind: String,
-    name: String,
+pub(crate) struct Entry {
+    pub(crate) kind: String,
+    pub(crate) name: String,
     /// of the active version
-    pub(super) origin: Origin,
+    pub(crate) origin: Origin,
     #[serde(default)]
-    pub(super) active: Option<Digests>,
+    pub(crate) active: Option<Digests>,
     #[serde(default)]
-    pub(super) previous: Option<Digests>,
+    pub(crate) previous: Option<Digests>,
     /// there is a previous version, though it may be the bundled one
     #[serde(default)]
-    pub(super) has_previous: bool,
+    pub(crate) has_previous: bool,
     #[serde(default)]
-    pub(super) candidate: Option<Digests>,
+    pub(crate) candidate: Option<Digests>,
     /// came over the API, and the members may not have been told yet
     #[serde(default)]
-    pub(super) sending: Option<Digests>,
+    pub(crate) sending: Option<Digests>,
     /// the version that may ask for more than the active one, by [`Statement::digest`]
     #[serde(default)]
-    pub(super) approved: Option<String>,
+    pub(crate) approved: Option<String>,
     /// the file of the folder that was taken last; it is taken again when it is another one
     #[serde(default)]
-    pub(super) folder: Option<Digests>,
+    pub(crate) folder: Option<Digests>,
     /// The file in `folder` was refused before it ran. The reason may lie in the settings, so the next start tries it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) retry: bool,
+    pub(crate) retry: bool,
     /// an operator wants it not to be called
     #[serde(default)]
-    pub(super) called_off: bool,
+    pub(crate) called_off: bool,
 }
 
 impl Entry {
@@ -96,13 +84,13 @@ impl Entry {
     }
 
     /// Records that a file of `plugins.directory` became active without a rollout.
-    pub(super) fn activate_file(&mut self, file: Digests) {
+    pub(crate) fn activate_file(&mut self, file: Digests) {
         self.candidate.take_if(|candidate| *candidate == file);
         (self.origin, self.retry) = (Origin::Folder, false);
         (self.active, self.folder) = (Some(file.clone()), Some(file));
     }
 
-    pub(super) fn digests(&self) -> impl Iterator<Item = &Digests> {
+    pub(crate) fn digests(&self) -> impl Iterator<Item = &Digests> {
         [&self.active, &self.previous, &self.candidate, &self.sending].into_iter().flatten()
     }
 }
@@ -155,25 +143,25 @@ impl Kept {
         Files(self.folder.clone())
     }
 
-    pub(super) fn get(&self, identity: &Identity) -> Option<&Entry> {
+    pub(crate) fn get(&self, identity: &Identity) -> Option<&Entry> {
         self.entries.get(identity)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = (&Identity, &Entry)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&Identity, &Entry)> {
         self.entries.iter()
     }
 
-    pub(super) fn retain(&mut self, mut keep: impl FnMut(&Identity, &Entry) -> bool) {
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Identity, &Entry) -> bool) {
         self.entries.retain(|identity, entry| keep(identity, entry));
     }
 
     /// The entry of a plugin, made where there is none.
-    pub(super) fn entry(&mut self, identity: &Identity, origin: Origin) -> &mut Entry {
+    pub(crate) fn entry(&mut self, identity: &Identity, origin: Origin) -> &mut Entry {
         self.entries.entry(identity.clone()).or_insert_with(|| Entry::of(identity, origin))
     }
 
     /// Writes both files, unless they are there. Blocks for as long as the disk does.
-    pub(super) fn store(&self, package: &Package) -> Result<Digests, KeptError> {
+    pub(crate) fn store(&self, package: &Package) -> Result<Digests, KeptError> {
         let digests = package.digests();
         let files = [&package.files.wasm, &package.files.manifest];
         for (name, bytes) in files_of(&digests).zip(files.into_iter().chain(&package.files.signature)) {
@@ -187,7 +175,7 @@ impl Kept {
     }
 
     /// A version that was stored.
-    pub(super) fn package(&self, digests: &Digests) -> Result<Package, KeptError> {
+    pub(crate) fn package(&self, digests: &Digests) -> Result<Package, KeptError> {
         let file = |name: &str, end: &str| self.read(&self.folder.join(format!("{name}.{end}")), name);
         let files = trust::Package {
             wasm: file(&digests.component, "wasm")?,
@@ -199,7 +187,7 @@ impl Kept {
         Package::new(origin, files).map_err(|error| KeptError::Manifest { path, why: error.to_string() })
     }
 
-    fn read(&self, path: &Path, digest: &str) -> Result<Bytes, KeptError> {
+    pub(crate) fn read(&self, path: &Path, digest: &str) -> Result<Bytes, KeptError> {
         let wanted = self.folder.join(WANTED);
         let bytes = match fs::read(path) {
             Ok(bytes) => bytes,
@@ -228,7 +216,7 @@ impl Kept {
     }
 
     /// What [`WANTED`] says.
-    pub(super) fn list(&self) -> Result<Vec<u8>, KeptError> {
+    pub(crate) fn list(&self) -> Result<Vec<u8>, KeptError> {
         let wanted = Wanted { format: FORMAT, plugins: self.entries.values().cloned().collect() };
         let wrong = |error: serde_json::Error| KeptError::Wanted {
             path: self.folder.join(WANTED),
@@ -237,7 +225,7 @@ impl Kept {
         serde_json::to_vec_pretty(&wanted).map_err(wrong)
     }
 
-    fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), KeptError> {
+    pub(crate) fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), KeptError> {
         let failed = |source| KeptError::File { path: path.to_owned(), source };
         fs::create_dir_all(&self.folder).map_err(failed)?;
         atomic_file::write(path, bytes, DEFAULT_MODE, Fsync::FileAndDirectory).map_err(failed)
@@ -258,3 +246,7 @@ impl Kept {
         }
     }
 }
+
+/// What is kept on this node, for other members. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Files(pub(crate) PathBuf);

@@ -1,6 +1,6 @@
 //! `plugins.directory` while the node runs: files that are new or other than before, once they are complete.
 
-use super::package::Package;
+use crate::package::Package;
 use crate::plugins::{Identity, PluginsError};
 use muster_core::rollout::Digests;
 use std::collections::BTreeMap;
@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// Between two looks. A file that is the same at two looks is complete, so a new one is noticed within two of them.
-pub(super) const LOOK: Duration = Duration::from_millis(700);
+pub(crate) const LOOK: Duration = Duration::from_millis(700);
 
 /// Size and time of change of a component, its manifest and its signatures, where they are there.
 type Signature = [Option<(u64, Option<SystemTime>)>; 3];
 
 /// What was seen in the folder.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(crate) struct Folder {
     path: PathBuf,
     seen: BTreeMap<PathBuf, Seen>,
 }
@@ -31,13 +31,13 @@ struct Seen {
 }
 
 impl Folder {
-    pub(super) fn new(path: &Path) -> Self {
+    pub(crate) fn new(path: &Path) -> Self {
         Self { path: path.to_owned(), seen: BTreeMap::new() }
     }
 
     /// Everything that is complete and was not read before, or why it cannot be read. Blocks for as long as the disk
     /// does.
-    pub(super) fn look(&mut self) -> Vec<Result<Package, PluginsError>> {
+    pub(crate) fn look(&mut self) -> Vec<Result<Package, PluginsError>> {
         let Ok(entries) = fs::read_dir(&self.path) else { return Vec::new() };
         let mut now = BTreeMap::new();
         for path in entries.flatten().map(|entry| entry.path()) {
@@ -66,7 +66,7 @@ impl Folder {
     }
 
     /// The file that holds this version, if it is another one than `path`.
-    pub(super) fn other(&self, path: &Path, whom: &Identity, version: &Digests) -> Option<&Path> {
+    pub(crate) fn other(&self, path: &Path, whom: &Identity, version: &Digests) -> Option<&Path> {
         let is_it =
             |seen: &Seen| seen.version.as_ref().is_some_and(|(name, of)| (name, of) == (whom, version));
         self.seen.iter().find(|(file, seen)| *file != path && is_it(seen)).map(|(file, _)| file.as_path())

@@ -1,10 +1,10 @@
 //! The files of a plugin with what they say: what is installed, and what is looked at before it is compiled.
 
-use super::kept::Origin;
 use crate::plugins::{Component, PluginsError};
 use muster_core::rollout::Digests;
 use muster_trust::{self as trust, Source, Standing, Trust, TrustError};
 use muster_wasm::LoadError;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
 
@@ -38,7 +38,7 @@ impl Package {
     }
 
     /// What identifies this version.
-    pub(crate) fn digests(&self) -> Digests {
+    pub fn digests(&self) -> Digests {
         Digests {
             component: sha256(&self.files.wasm),
             manifest: sha256(&self.files.manifest),
@@ -51,7 +51,7 @@ impl Package {
 ///
 /// # Errors
 /// [`TrustError`].
-pub(super) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<(), TrustError> {
+pub(crate) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<(), TrustError> {
     let source = match origin {
         Origin::Folder => Source::Folder,
         Origin::Installed => Source::Installed,
@@ -67,7 +67,7 @@ pub(super) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<
 ///
 /// # Errors
 /// Why not, for people.
-pub(super) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result<(), String> {
+pub(crate) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result<(), String> {
     admit(package, trust, origin).map_err(|error| error.to_string())?;
     let Component { wasm, manifest, .. } = &package.component;
     let found = muster_wasm::inspect(wasm).map_err(|error| error.to_string())?;
@@ -86,6 +86,16 @@ pub(super) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result
 }
 
 /// In lower-case hex.
-pub(crate) fn sha256(bytes: &[u8]) -> String {
+pub fn sha256(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
+}
+
+/// Where a version came from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Origin {
+    /// `plugins.directory`; it goes with its file
+    Folder,
+    /// the API
+    Installed,
 }

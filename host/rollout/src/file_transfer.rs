@@ -1,10 +1,10 @@
 //! The files of versions travel between members: by their digest, in pieces, over the connection that members have
 //! anyway. Nothing is fetched from anywhere else, and neither a start nor a probe waits for it.
 
-use super::kept::files_of;
-use super::package::sha256;
-use super::{Kept, Package};
+use crate::package::sha256;
 use crate::plugins::KeptError;
+use crate::version_store::{Files, files_of};
+use crate::{Kept, Package};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -23,10 +23,6 @@ use std::time::Duration;
 const PIECE: u64 = 512 << 10;
 /// Time for one answer.
 const ANSWER_MOST: Duration = Duration::from_secs(5);
-
-/// What is kept on this node, for other members. Cheap to clone.
-#[derive(Clone, Debug)]
-pub struct Files(pub(super) PathBuf);
 
 /// A part of a file of a plugin; for members of every release.
 pub const FILE: Subject = Subject { name: "file", is_old: true };
@@ -59,7 +55,7 @@ impl Files {
         Some(Piece { total, bytes: BASE64_STANDARD.encode(&bytes) })
     }
 
-    fn read(&self, name: &str, from: u64) -> io::Result<(u64, Vec<u8>)> {
+    pub(crate) fn read(&self, name: &str, from: u64) -> io::Result<(u64, Vec<u8>)> {
         let mut file = File::open(self.0.join(name))?;
         let total = file.metadata()?.len();
         file.seek(SeekFrom::Start(from))?;
@@ -70,7 +66,7 @@ impl Files {
 }
 
 /// The digest that is the name of a file of a version; none for any other name.
-pub(super) fn digest_in(name: &str) -> Option<&str> {
+pub(crate) fn digest_in(name: &str) -> Option<&str> {
     let (digest, end) = name.split_once('.')?;
     let is_ours = digest.len() == 64
         && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -80,7 +76,7 @@ pub(super) fn digest_in(name: &str) -> Option<&str> {
 
 /// Why the files of a version are not here.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum FetchError {
+pub(crate) enum FetchError {
     /// Members may have them later, or be reached later.
     #[error("no member that is reached has its files")]
     Nowhere,
@@ -91,7 +87,7 @@ pub(super) enum FetchError {
 
 /// The files of a version: those that are kept here, else those of the first member that has them. They are as their
 /// digests say; nothing is stored.
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     kept: Kept,
     links: Option<&Links>,
     digests: &Digests,

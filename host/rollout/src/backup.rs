@@ -1,8 +1,8 @@
 //! Installed versions into a backup, and out of it: all files of `DATA/plugins`, the list of what is wanted last.
 
-use super::files::{Files, digest_in};
-use super::kept::{FOLDER, Kept, WANTED, files_of};
+use crate::file_transfer::digest_in;
 use crate::plugins::KeptError;
+use crate::version_store::{FOLDER, Files, Kept, WANTED, files_of};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use muster_raft::backup::Piece;
@@ -174,9 +174,9 @@ impl Copied {
 
 #[cfg(test)]
 mod tests {
-    use super::super::kept::Origin;
     use super::super::package::Package;
     use super::*;
+    use crate::package::Origin;
     use muster_core::plugin::PluginKind;
     use muster_trust as trust;
 

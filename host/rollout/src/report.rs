@@ -1,8 +1,8 @@
 //! How the versions of plugins are doing, in the words of the HTTP API and of what members tell each other.
 
-use super::Rollouts;
-use super::story::{Story, why};
-use super::view::{CandidateView, Failed, MembersView, View};
+use crate::Rollouts;
+use crate::history::{Story, why};
+use crate::status::{CandidateView, Failed, MembersView, View};
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
 use muster_base::member::Member;
@@ -52,7 +52,7 @@ impl Lives {
     }
 
     /// `versions`, `rollout`, `failed`, `hasPrevious` and `previous` of one plugin.
-    pub(crate) fn of(&self, info: &PluginInfo) -> Map<String, Value> {
+    pub fn of(&self, info: &PluginInfo) -> Map<String, Value> {
         self.shown(Some(info), view_of(&self.rollouts.views(), info.kind, &info.name))
     }
 
@@ -226,7 +226,7 @@ fn version(state: &str, digests: Option<&Digests>, info: Option<&PluginInfo>) ->
 }
 
 /// Seconds until a plugin in quarantine is tried again.
-pub(crate) fn retry_in(info: &PluginInfo) -> Option<f64> {
+pub fn retry_in(info: &PluginInfo) -> Option<f64> {
     match info.state {
         PluginState::Ready | PluginState::CalledOff => None,
         PluginState::Quarantined { retry_in } => Some(retry_in.as_secs_f64()),

@@ -8,9 +8,9 @@
 //! - A file that cannot be used is passed over. That is an error only if the settings name its plugin, or if it is
 //!   untrusted and the running node has not refused it before.
 
-use super::kept::{Entry, Kept, Origin};
-use super::package::{Package, admit, sha256};
+use crate::package::{Origin, Package, admit, sha256};
 use crate::plugins::{self, Component, Identity, PluginsError};
+use crate::version_store::{Entry, Kept};
 use muster_core::plugin::PluginKind;
 use muster_settings::Settings;
 use muster_trust::Trust;
@@ -122,12 +122,12 @@ impl Selection {
     }
 
     /// Removes and returns the file of a plugin, if it is selected and not recorded as active yet.
-    pub(crate) fn take_new(&mut self, identity: &Identity) -> Option<Package> {
+    pub fn take_new(&mut self, identity: &Identity) -> Option<Package> {
         self.new.remove(identity)
     }
 
     /// Whether `plugins.directory` has a file of this plugin, used or not.
-    pub(crate) fn has_file(&self, identity: &Identity) -> bool {
+    pub fn has_file(&self, identity: &Identity) -> bool {
         self.kept.get(identity).is_some_and(|entry| entry.folder.is_some())
             || self.passed_over.iter().any(|file| file.holds(identity))
     }

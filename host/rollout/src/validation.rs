@@ -1,13 +1,13 @@
 //! Who uses a plugin, with which settings, and whether a version takes them all.
 
-use crate::filters::{covers, left_by};
-use crate::naming::Published;
-use crate::secrets::{SecretError, Secrets};
+use crate::registry::Registry;
+use muster_core::health::Scope;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::{LookupAnswer, PluginKind, Settings, Target};
 use muster_core::service::CheckerSettings;
 use muster_settings as settings;
+use muster_settings::plugin_secrets::{SecretError, Secrets};
 use muster_wasm::{CheckCall, PluginVersion};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -23,25 +23,25 @@ const DEADLINE: Duration = Duration::from_secs(1);
 
 /// The settings that a plugin is used with, each with one of those who use them.
 #[derive(Default)]
-pub(super) struct Users {
+pub(crate) struct Users {
     settings: BTreeMap<Settings, String>,
     /// instances are checked by it
-    pub(super) is_called: bool,
+    pub(crate) is_called: bool,
     /// lists that a filter narrows, with its settings for them
     lists: Vec<(Settings, Arc<ServiceSnapshot>)>,
 }
 
 impl Users {
     /// Of a plugin, by what is registered now and by the settings file.
-    pub(super) fn of(
+    pub(crate) fn of(
         kind: PluginKind,
         name: &str,
-        published: &Published,
+        registry: &dyn Registry,
         filters: &[settings::Filter],
         lookup: &settings::Lookup,
     ) -> Self {
         match kind {
-            PluginKind::HealthCheck => Self::of_check(name, published),
+            PluginKind::HealthCheck => Self::of_check(name, registry),
             PluginKind::MemberLookup => {
                 let used = lookup.kind == name;
                 let settings = used.then(|| (lookup.settings.clone(), "lookup.settings".to_owned()));
@@ -53,22 +53,20 @@ impl Users {
                     .clone()
                     .map(|filter| (filter.settings.clone(), "a filter that is in use".to_owned()));
                 let settings = settings.collect();
-                let all = published.all();
                 let lists = used.flat_map(|filter| {
-                    let narrowed = all.iter().map(|service| &service.snapshot);
-                    let narrowed =
-                        narrowed.filter(|one| covers(&filter.scope, &one.key) && !one.instances.is_empty());
-                    narrowed.take(LISTS).map(|one| (filter.settings.clone(), one.clone()))
+                    let narrowed = registry.services(&filter.scope).into_iter();
+                    let narrowed = narrowed.filter(|one| !one.instances.is_empty());
+                    narrowed.take(LISTS).map(|one| (filter.settings.clone(), one))
                 });
                 Self { settings, lists: lists.collect(), ..Self::default() }
             }
         }
     }
 
-    fn of_check(name: &str, published: &Published) -> Self {
+    fn of_check(name: &str, registry: &dyn Registry) -> Self {
         let mut users = Self::default();
-        for service in published.all() {
-            let snapshot = &*service.snapshot;
+        for service in registry.services(&Scope::default()) {
+            let snapshot = &*service;
             if snapshot.ephemeral && snapshot.metadata.is_none() {
                 continue;
             }
@@ -85,18 +83,19 @@ impl Users {
     }
 
     /// Why a version of a filter cannot take the place of the active one: it leaves nobody where that one leaves somebody.
-    pub(super) async fn would_be_left(
+    pub(crate) async fn would_be_left(
         &self,
         version: &PluginVersion,
         active: Option<&PluginVersion>,
         secrets: &Secrets,
+        registry: &dyn Registry,
     ) -> Result<(), String> {
         let Some(active) = active else { return Ok(()) };
         for (settings, snapshot) in &self.lists {
             let told = |of: &PluginVersion| secrets.resolve(&of.descriptor(), settings).map(Arc::new).ok();
             let (Some(new), Some(old)) = (told(version), told(active)) else { continue };
-            let left = left_by(version, snapshot, &new).await;
-            let before = left_by(active, snapshot, &old).await;
+            let left = registry.count_selected(version, snapshot, &new).await;
+            let before = registry.count_selected(active, snapshot, &old).await;
             if let (Some(0), Some(before @ 1..)) = (left, before) {
                 return Err(format!(
                     "it leaves none of the {} instances of {}, of which the active version leaves {before}",
@@ -109,7 +108,7 @@ impl Users {
     }
 
     /// Why a version cannot take the place of the one that they use.
-    pub(super) async fn refuse(&self, version: &PluginVersion, secrets: &Secrets) -> Result<(), String> {
+    pub(crate) async fn refuse(&self, version: &PluginVersion, secrets: &Secrets) -> Result<(), String> {
         let descriptor = version.descriptor();
         for (settings, who) in &self.settings {
             let wrong = |why: String| format!("the settings of {who} are not accepted: {why}");
@@ -134,7 +133,7 @@ impl Users {
 
 /// Why a version of a lookup cannot take the place of the active one: it finds nobody whom that one finds. Both are asked the same,
 /// and what they say changes nothing.
-pub(super) async fn would_lose_all(
+pub(crate) async fn would_lose_all(
     version: &PluginVersion,
     active: Option<&PluginVersion>,
 ) -> Result<(), String> {
@@ -167,7 +166,7 @@ pub(super) async fn would_lose_all(
 
 /// Why a version may not judge anybody: it takes ill targets for healthy ones. It has the settings that count where nothing is said:
 /// no service keeps a version away from the others by its own.
-pub(super) async fn show_the_ill(version: &PluginVersion) -> Result<(), String> {
+pub(crate) async fn show_the_ill(version: &PluginVersion) -> Result<(), String> {
     let Some(check) = version.health_check() else { return Ok(()) };
     let settings = version.descriptor().completed(Settings::new(), "made-up");
     // It is not dialled: the host answers in its place.

@@ -3,24 +3,19 @@
 //! `stories.json` beside the versions keeps it over a restart. Nothing depends on it: one that is lost or cannot be read is left
 //! out.
 
-use super::Wish;
-use super::plugin::Bond;
-use super::task::Task;
-use super::view::Failed;
 use crate::plugins::Identity;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::Millis;
 use muster_core::audit::By;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Decision, Digests, Reason, Seen, Stage};
+use muster_core::rollout::{Digests, Reason, Seen, Stage};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
-const FILE: &str = "stories.json";
+pub(crate) const FILE: &str = "stories.json";
 /// Versions of one plugin whose stories are kept.
 const STORIES: usize = 12;
 /// Steps of one version. Of more, those after the first are dropped: how it came is always told.
@@ -30,7 +25,7 @@ const LETTERS: usize = 2_000;
 
 /// Something that happened to a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Event {
+pub(crate) enum Event {
     /// an operator sent it to this node
     Sent(By),
     /// a file of the folder of this node
@@ -81,24 +76,24 @@ struct Step {
 /// One version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Story {
-    pub(super) digests: Digests,
+    pub(crate) digests: Digests,
     /// its own version, once it is known
-    pub(super) version: Option<String>,
+    pub(crate) version: Option<String>,
     steps: Vec<Step>,
 }
 
 /// The versions of a plugin, the one that something happened to last at the end.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Stories(Arc<Vec<Story>>);
+pub(crate) struct Stories(Arc<Vec<Story>>);
 
 impl Stories {
     /// A version comes, perhaps again.
-    pub(super) fn begin(&mut self, digests: &Digests, date: Millis, event: Event) {
+    pub(crate) fn begin(&mut self, digests: &Digests, date: Millis, event: Event) {
         Arc::make_mut(&mut self.0).retain(|one| one.digests != *digests);
         self.tell(digests, date, event);
     }
 
-    pub(super) fn tell(&mut self, digests: &Digests, date: Millis, event: Event) {
+    pub(crate) fn tell(&mut self, digests: &Digests, date: Millis, event: Event) {
         let all = Arc::make_mut(&mut self.0);
         let known = all.iter().position(|one| one.digests == *digests).map(|at| all.remove(at));
         let mut story =
@@ -113,24 +108,24 @@ impl Stories {
         }
     }
 
-    pub(super) fn has(&self, digests: &Digests) -> bool {
+    pub(crate) fn has(&self, digests: &Digests) -> bool {
         self.0.iter().any(|one| one.digests == *digests)
     }
 
-    fn is_called(&mut self, digests: &Digests, version: String) {
+    pub(crate) fn is_called(&mut self, digests: &Digests, version: String) {
         if let Some(story) = Arc::make_mut(&mut self.0).iter_mut().find(|one| one.digests == *digests) {
             story.version = Some(version);
         }
     }
 
-    pub(super) fn all(&self) -> Arc<Vec<Story>> {
+    pub(crate) fn all(&self) -> Arc<Vec<Story>> {
         self.0.clone()
     }
 }
 
 impl Story {
     /// When what happened, in sentences; `member` says what a member is called.
-    pub(super) fn lines(&self, member: impl Fn(u64) -> String) -> impl Iterator<Item = (Millis, String)> {
+    pub(crate) fn lines(&self, member: impl Fn(u64) -> String) -> impl Iterator<Item = (Millis, String)> {
         self.steps.iter().map(move |step| {
             let by = step.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
             (step.at, format!("{}{by}{}", step.text, step.why))
@@ -184,7 +179,7 @@ impl Step {
 }
 
 /// Why a version was given up; `member` says what a member is called.
-pub(super) fn why(reason: &Reason, member: impl Fn(u64) -> String) -> String {
+pub(crate) fn why(reason: &Reason, member: impl Fn(u64) -> String) -> String {
     match reason {
         Reason::Member { node, why } => format!("member {}: {why}", member(*node)),
         own => own.to_string(),
@@ -207,114 +202,28 @@ fn compared(seen: Seen) -> String {
 }
 
 /// As people tell versions apart: the number that it gives itself may be the same.
-fn named(version: Option<&str>, digests: Option<&Digests>) -> String {
+pub(crate) fn named(version: Option<&str>, digests: Option<&Digests>) -> String {
     let sha256 = digests.map_or("bundled", |digests| digests.component.get(..12).unwrap_or_default());
     version.map_or_else(|| sha256.to_owned(), |version| format!("{version} ({sha256})"))
 }
 
-impl Task {
-    /// What is to be kept of them over a restart.
-    pub(super) fn diary(&self) -> Diary {
-        let told = self.plugins.iter().map(|(whom, plugin)| (whom, plugin.stories.all()));
-        let chapters = told.filter(|(_, versions)| !versions.is_empty()).map(|((kind, name), versions)| {
-            Chapter { kind: kind.world().into(), name: name.clone(), versions: versions.to_vec() }
-        });
-        Diary { path: self.stories.join(FILE), chapters: chapters.collect() }
-    }
-
-    /// What an operator asks for, before it is done. Who sends a version is told when it is on its way.
-    pub(super) fn note(&mut self, whom: &Identity, wish: &Wish, by: Option<By>) {
-        let Some(by) = by else { return };
-        let what = match wish {
-            Wish::Install { package, .. } => {
-                self.sent = Some((package.digests(), by));
-                return;
-            }
-            Wish::Adopt(_) => return,
-            Wish::Promote { to_the_end: false } => "sent on to its next stage",
-            Wish::Promote { to_the_end: true } => "made active without waiting",
-            Wish::RollBack => "taken back",
-            Wish::CallOff(true) => "put into quarantine",
-            Wish::CallOff(false) => "let out of quarantine",
-        };
-        let date = self.parts.clock.date();
-        let active = self.kept.get(whom).and_then(|entry| entry.active.clone());
-        let Some(plugin) = self.plugins.get_mut(whom) else { return };
-        let candidate = plugin.candidate.as_ref().map(|candidate| candidate.digests.clone());
-        let meant = if matches!(wish, Wish::CallOff(_)) { active } else { candidate.or(active) };
-        if let Some(digests) = meant {
-            plugin.stories.tell(&digests, date, Event::Asked(by, what));
-        }
-    }
-
-    /// How a version came that is on its way from now on.
-    pub(super) fn whence(&mut self, digests: &Digests, bond: Bond) -> Event {
-        match (self.sent.take_if(|sent| sent.0 == *digests), bond) {
-            (Some((_, by)), _) => Event::Sent(by),
-            (None, Bond::Own) => Event::Found,
-            (None, Bond::Agreed(_)) => Event::Passed,
-            (None, Bond::Behind(_)) => Event::Missed,
-        }
-    }
-
-    /// What becomes of a version on its way, before it is carried out. Why one is given up is told where that is kept.
-    pub(super) fn tell(&mut self, whom: &Identity, decision: &Decision) {
-        if matches!(decision, Decision::Stay | Decision::RollBack(_)) {
-            return;
-        }
-        let date = self.parts.clock.date();
-        let active = self.active(whom).map(|version| version.info().version);
-        let former = self.kept.get(whom).and_then(|entry| entry.active.clone());
-        let is_alone = self.parts.links.is_none();
-        let Some(plugin) = self.plugins.get_mut(whom) else { return };
-        let Some(candidate) = &plugin.candidate else { return };
-        let digests = candidate.digests.clone();
-        let left = candidate.rollout.left();
-        if left == Stage::Validated {
-            plugin.stories.tell(&digests, date, Event::Fits(whom.0 == PluginKind::HealthCheck));
-        }
-        let step = match decision {
-            Decision::Stay | Decision::RollBack(_) => return,
-            Decision::Ready if is_alone => return,
-            Decision::Enter(Stage::Canary { share }) if matches!(left, Stage::Canary { .. }) => {
-                Event::Widened(*share)
-            }
-            Decision::Enter(stage) => Event::Entered(*stage, candidate.seen()),
-            Decision::Ready => Event::Ready,
-            Decision::Settle => Event::Settled,
-            Decision::Activate => {
-                Event::Activated(active.as_deref().map(|version| named(Some(version), former.as_ref())))
-            }
-        };
-        let version = candidate.version.as_ref().map(|version| version.info().version);
-        if let (Decision::Activate, Some(former)) = (decision, &former) {
-            plugin.stories.tell(former, date, Event::Replaced(named(version.as_deref(), Some(&digests))));
-            plugin.stories.is_called(former, active.unwrap_or_default());
-        }
-        plugin.stories.tell(&digests, date, step);
-        if let Some(version) = version {
-            plugin.stories.is_called(&digests, version);
-        }
-    }
-}
-
 /// What is kept of one plugin.
 #[derive(Serialize, Deserialize)]
-struct Chapter {
-    kind: String,
-    name: String,
-    versions: Vec<Story>,
+pub(crate) struct Chapter {
+    pub(crate) kind: String,
+    pub(crate) name: String,
+    pub(crate) versions: Vec<Story>,
 }
 
 /// All stories as they are now, on their way to the disk.
-pub(super) struct Diary {
-    path: PathBuf,
-    chapters: Vec<Chapter>,
+pub(crate) struct Diary {
+    pub(crate) path: PathBuf,
+    pub(crate) chapters: Vec<Chapter>,
 }
 
 impl Diary {
     /// What the node told before it was started anew.
-    pub(super) fn read(folder: &Path) -> BTreeMap<Identity, Stories> {
+    pub(crate) fn read(folder: &Path) -> BTreeMap<Identity, Stories> {
         let path = folder.join(FILE);
         let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice::<Vec<Chapter>>(&text)?));
         let chapters = read.unwrap_or_else(|error| {
@@ -330,7 +239,7 @@ impl Diary {
     }
 
     /// Blocks for as long as the disk does.
-    pub(super) fn write(&self) {
+    pub(crate) fn write(&self) {
         if self.chapters.is_empty() {
             return;
         }
@@ -339,12 +248,6 @@ impl Diary {
         if let Err(error) = written {
             tracing::warn!(path = %self.path.display(), %error, "what became of versions is not kept");
         }
-    }
-}
-
-impl From<&Failed> for Event {
-    fn from(failed: &Failed) -> Self {
-        Self::Failed(failed.stage, failed.reason.clone(), failed.example.clone())
     }
 }
 

@@ -1,0 +1,38 @@
+//! The interface between a rollout and the service registry, which depends on this crate.
+
+use crate::plugins::Identity;
+use futures_util::future::BoxFuture;
+use muster_core::health::Scope;
+use muster_core::naming::ServiceSnapshot;
+use muster_core::plugin::Settings;
+use muster_wasm::PluginVersion;
+use std::sync::Arc;
+
+/// The services and push filters that use plugins.
+pub trait Registry: Send + Sync {
+    /// Waits until the registry has processed the changes committed so far. Returns `false` if it has stopped.
+    fn sync(&self) -> BoxFuture<'_, bool>;
+
+    /// Returns the current snapshots of the services in `scope`.
+    fn services(&self, scope: &Scope) -> Vec<Arc<ServiceSnapshot>>;
+
+    /// Returns the valid filter bindings that were made through the API.
+    fn cluster_filters(&self) -> Vec<muster_settings::Filter>;
+
+    /// Discards the cached results of all filters.
+    fn clear_filter_cache(&self);
+
+    /// Applies the current cluster-wide filter bindings.
+    fn rebind_filters(&self) -> BoxFuture<'_, ()>;
+
+    /// Sends the lists that `plugin` filters to their subscribers again.
+    fn push_filtered_lists<'a>(&'a self, plugin: &'a Identity) -> BoxFuture<'a, ()>;
+
+    /// Returns how many instances the filter `version` selects for an anonymous subscriber, or `None` if the call fails.
+    fn count_selected<'a>(
+        &'a self,
+        version: &'a PluginVersion,
+        service: &'a ServiceSnapshot,
+        settings: &'a Arc<Settings>,
+    ) -> BoxFuture<'a, Option<usize>>;
+}
