@@ -20,7 +20,14 @@ fn build(binary: &Path) -> anyhow::Result<String> {
     };
     let commit = git(&["rev-parse", "--short", "HEAD"]).unwrap_or_else(|_| UNKNOWN.into());
     // The page is excluded because an earlier run may have rewritten it.
-    let changes = git(&["status", "--porcelain", "--untracked-files=no", "--", ":/", ":!README.md"]);
+    let changes = git(&[
+        "status",
+        "--porcelain",
+        "--untracked-files=no",
+        "--",
+        ":/",
+        ":(top,exclude)host/docs/reference/performance.md",
+    ]);
     let changes = if changes.is_ok_and(|list| !list.is_empty()) { " with uncommitted changes" } else { "" };
     let this = std::env::current_exe()?;
     let own_dir = this.parent().unwrap_or(&this);

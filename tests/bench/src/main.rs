@@ -1,4 +1,4 @@
-//! Benchmarks of Muster, side by side with its peers. `tests/bench/README.md` describes the method.
+//! Benchmarks of Muster, side by side with its peers. `host/docs/reference/performance.md` describes the method.
 
 mod bare;
 mod benchmarks;
@@ -57,7 +57,7 @@ struct Arguments {
     /// Compare with this etcd binary
     #[arg(long, value_name = "PATH")]
     etcd: Option<PathBuf>,
-    /// Replace the results in tests/bench/README.md
+    /// Replace the results in host/docs/reference/performance.md
     #[arg(long, conflicts_with_all = ["quick", "only"])]
     update_page: bool,
     #[command(subcommand)]
