@@ -1,7 +1,7 @@
 //! `MYSQL`: an instance is healthy when it is a server that takes writes, or when a statement runs on it.
 //!
-//! A client of MySQL 5.7 and 8 and of MariaDB, as far as a check needs one: it logs in and asks one thing. `README.md`
-//! beside this has the table of verdicts.
+//! A client of MySQL 5.7 and 8 and of MariaDB, as far as a check needs one: it logs in and asks one thing.
+//! `host/docs/operations/mysql-check.md` has the table of verdicts.
 //!
 //! Everything a server sends is parsed here and cannot make the plugin trap: a trap is a fault of the plugin and
 //! would in the end silence the checks of all other servers. `mysql_common` does the arithmetic of passwords and

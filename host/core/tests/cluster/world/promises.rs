@@ -44,9 +44,9 @@ impl Promise {
             Self::BrokenChecksTurnNobody => "README: a broken plugin never makes an instance unhealthy",
             Self::OneBlindNodeTurnsNobody => "health.second-opinions",
             Self::WorkEnds => "README: nothing grows without bound",
-            Self::BeatingInstanceStaysHealthy => "host/server/README.md: one broken link",
+            Self::BeatingInstanceStaysHealthy => "operations/clustering.md: one broken link",
             Self::NewestRegistrationIsListed | Self::DeregistrationTakesEffect => {
-                "host/server/README.md: failover"
+                "applications/service-discovery.md: failover"
             }
         }
     }
