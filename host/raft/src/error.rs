@@ -1,6 +1,7 @@
 //! Why a store cannot be opened, why a write was not taken, and why a node is finished.
 
 use crate::schema::tables::FORMAT;
+use muster_core::persist::Reply;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::io;
@@ -162,6 +163,14 @@ pub enum ProposeError {
     Timeout {
         /// the deadline
         after: Duration,
+    },
+    /// The command was refused with a reply that its caller does not expect. Never sent between members.
+    #[error(
+        "the command was refused with an unexpected reply ({reply:?}); check that all members run compatible releases"
+    )]
+    UnexpectedReply {
+        /// The reply of the state machine.
+        reply: Reply,
     },
 }
 

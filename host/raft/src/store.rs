@@ -5,6 +5,7 @@ mod admission;
 pub(crate) mod audit;
 mod cleanup;
 mod corruption;
+mod execute;
 mod load_state;
 pub(crate) mod members;
 mod participation;

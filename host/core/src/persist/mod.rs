@@ -11,6 +11,7 @@ mod audit;
 mod config;
 mod memory;
 mod naming;
+pub mod outcome;
 mod past;
 mod pieces;
 mod upload;
