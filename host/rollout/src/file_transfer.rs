@@ -1,7 +1,6 @@
 //! The files of versions travel between members: by their digest, in pieces, over the connection that members have
 //! anyway. Nothing is fetched from anywhere else, and neither a start nor a probe waits for it.
 
-use crate::package::sha256;
 use crate::plugins::KeptError;
 use crate::version_store::{Files, files_of};
 use crate::{Kept, Package};
@@ -11,7 +10,7 @@ use bytes::Bytes;
 use muster_cluster::{Links, Subject};
 use muster_core::cluster::NodeId;
 use muster_core::rollout::Digests;
-use muster_trust as trust;
+use muster_trust::{self as trust, sha256};
 use muster_wasm::MAX_COMPONENT;
 use serde::{Deserialize, Serialize};
 use std::fs::File;

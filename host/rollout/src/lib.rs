@@ -45,7 +45,7 @@ pub use comparison::{Call, Lane, Trial, Trials};
 pub use error::RolloutError;
 pub use file_transfer::{FILE, Part, Piece};
 pub use handle::{Inbox, Rollouts, Wish};
-pub use package::{Package, sha256};
+pub use package::Package;
 pub use registry::Registry;
 pub use report::{Lives, VERSIONS, Versions, retry_in};
 pub use selection::{PassedOver, Selection};

@@ -2,10 +2,9 @@
 
 use crate::plugins::{Component, PluginsError};
 use muster_core::rollout::Digests;
-use muster_trust::{self as trust, Source, Standing, Trust, TrustError};
+use muster_trust::{self as trust, Source, Standing, Trust, TrustError, sha256};
 use muster_wasm::LoadError;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
 
 /// A component, its manifest and its signatures, as they came.
@@ -83,11 +82,6 @@ pub(crate) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result
         ));
     }
     Ok(())
-}
-
-/// In lower-case hex.
-pub fn sha256(bytes: &[u8]) -> String {
-    hex::encode(Sha256::digest(bytes))
 }
 
 /// Where a version came from.

@@ -8,12 +8,12 @@
 //! - A file that cannot be used is passed over. That is an error only if the settings name its plugin, or if it is
 //!   untrusted and the running node has not refused it before.
 
-use crate::package::{Origin, Package, admit, sha256};
+use crate::package::{Origin, Package, admit};
 use crate::plugins::{self, Component, Identity, PluginsError};
 use crate::version_store::{Entry, Kept};
 use muster_core::plugin::PluginKind;
 use muster_settings::Settings;
-use muster_trust::Trust;
+use muster_trust::{Trust, sha256};
 use muster_wasm::PluginHost;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

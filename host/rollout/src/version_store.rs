@@ -3,13 +3,13 @@
 //! `DATA/plugins/SHA256.wasm` and `SHA256.toml` are named after what is in them; `wanted.json` says which of them each
 //! plugin uses. What is there and does not have its digest is an error: nothing falls back to another version unseen.
 
-use crate::package::{Origin, Package, sha256};
+use crate::package::{Origin, Package};
 use crate::plugins::{Identity, KeptError};
 use bytes::Bytes;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::Digests;
-use muster_trust::{self as trust, Statement};
+use muster_trust::{self as trust, Statement, sha256};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

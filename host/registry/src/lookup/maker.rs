@@ -3,10 +3,11 @@
 use super::plugin::{Granted, PluginSource, unknown};
 use super::{Pace, Source, SwitchError};
 use crate::plugins::{Component, PluginsError};
-use crate::rollout::{Package, Rollouts, Selection, Wish, sha256};
+use crate::rollout::{Package, Rollouts, Selection, Wish};
 use crate::secrets::Secrets;
 use muster_core::plugin::PluginKind;
 use muster_settings::{STANDALONE, Settings};
+use muster_trust::sha256;
 use muster_wasm::{PluginHost, PluginState, PluginVersion};
 use std::future::Future;
 use std::path::{Path, PathBuf};

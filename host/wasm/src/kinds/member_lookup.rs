@@ -6,12 +6,10 @@ use crate::input::requests::{LookupCall, LookupFiles, LookupNames, ThisNode};
 use crate::input::sealed_secrets::lower;
 use crate::policy::call_scope::{Folder, Names, Reach, endpoints};
 use crate::runtime::call::{self, Export, Failure, Report, Request, Trouble};
-use crate::runtime::circuit_breaker::Party;
 use crate::runtime::plugin::Plugin;
 use crate::runtime::registry::{HostInner, Slot};
 use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
-use crate::sandbox::probe_replay::Opening;
 use crate::sandbox::world::LookupWorld;
 use crate::sanitize;
 use crate::trace::Tape;
@@ -116,19 +114,11 @@ async fn ask(
     let names = Names::new(&grants.names, keys, &call.settings, *server);
     let settings = plugin.descriptor.with_defaults(&call.settings);
     let request = Request {
-        realm: None,
-        party: Party::default(),
-        reach: Reach::Lookup(folder, endpoints, names),
-        deadline: call.deadline,
-        cpu: None,
         settings: Some(Arc::clone(&call.settings)),
         unsealed: plugin.sealed.of_call(&settings),
-        trace: false,
         tape,
         reuse,
-        opening: Opening::None,
-        kept: None,
-        question: None,
+        ..Request::new(Reach::Lookup(folder, endpoints, names), call.deadline)
     };
     let export = Find { node: &call.node, settings: &settings, cookie: call.cookie, plugin };
     call::call(plugin, request, &export).await

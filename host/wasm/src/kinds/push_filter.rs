@@ -13,7 +13,6 @@ use crate::runtime::plugin::Plugin;
 use crate::runtime::registry::{HostInner, Slot};
 use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
-use crate::sandbox::probe_replay::Opening;
 use crate::sandbox::world::FilterWorld;
 use crate::trace::Tape;
 use futures_util::future::BoxFuture;
@@ -141,17 +140,9 @@ async fn ask(
     let request = Request {
         realm: plugin.realm(call.service.namespace()),
         party: Party::of(call.service.namespace(), call.service.group(), call.service.name()),
-        reach: Reach::Filter(Box::new(view)),
-        deadline: call.deadline,
-        cpu: None,
-        settings: None,
-        unsealed: None,
-        trace: false,
         tape,
         reuse,
-        opening: Opening::None,
-        kept: None,
-        question: None,
+        ..Request::new(Reach::Filter(Box::new(view)), call.deadline)
     };
     call::call(plugin, request, &export).await
 }

@@ -1,149 +1,28 @@
 //! One call, from the permit to the verdict on how it ended.
 
-use crate::bindings::since_v0_1_4::types;
-use crate::error::FaultKind;
+mod faults;
+mod report;
+mod request;
+
+pub use report::Cost;
+pub(crate) use report::{Failure, Report};
+pub(crate) use request::{Describe, Export, Request, Trouble, Validate};
+
+use super::circuit_breaker::End;
+use super::engine::TICK;
+use super::plugin::{Guest, Plugin};
+use crate::PluginError;
 use crate::imports::first_step;
-use crate::input::requests::Question;
-use crate::input::sealed_secrets::Unsealed;
-use crate::policy::call_scope::Reach;
-use crate::policy::denial::Refusal;
-use crate::runtime::circuit_breaker::{End, Party};
-use crate::runtime::engine::TICK;
-use crate::runtime::plugin::{Guest, OutOfCpu, Plugin};
-use crate::sandbox::connection_pool::Kept;
-use crate::sandbox::guest_state::{CallState, GuestState, Scene};
-use crate::sandbox::probe_replay::{Learnt, Opening, Otherwise};
+use crate::sandbox::guest_state::{CallState, Scene};
+use crate::sandbox::probe_replay::{Opening, Otherwise};
 use crate::sandbox::wasi::Dialled;
 use crate::sandbox::world::World;
-use crate::trace::{HeldUp, Tape};
-use crate::{HostCall, PluginError, sanitize};
-use muster_core::plugin::Settings;
-use std::{future::poll_fn, sync::Arc, time::Duration};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::{Instant, timeout_at},
-};
-use wasmtime::{PoolConcurrencyLimitError, Store};
-
-/// An exported function with its arguments.
-pub(crate) trait Export<W: World>: Sync {
-    type Answer: Send;
-    fn call(
-        &self,
-        store: &mut Store<GuestState>,
-        exports: &W::Exports,
-    ) -> impl Future<Output = wasmtime::Result<Result<Self::Answer, Trouble>>> + Send;
-
-    /// The answer of a call before that had the same to judge. Leaves to the next call what that one left.
-    fn again(&self, _call: &mut CallState) -> Option<Self::Answer> {
-        None
-    }
-}
-
-/// A guest that returned, but not with an answer.
-pub(crate) enum Trouble {
-    /// it says so itself
-    Fault(types::Fault),
-    /// it answered more than fits
-    TooLarge(String),
-    /// it answered what cannot be right
-    Wrong(String),
-}
-
-impl From<types::Fault> for Trouble {
-    fn from(fault: types::Fault) -> Self {
-        Self::Fault(fault)
-    }
-}
-
-/// What a call may reach and how long it may take.
-pub(crate) struct Request {
-    pub(crate) realm: Option<Box<str>>,
-    /// whose fault it may be when the plugin breaks
-    pub(crate) party: Party,
-    pub(crate) reach: Reach,
-    pub(crate) deadline: Duration,
-    /// instead of the manifest's CPU bound
-    pub(crate) cpu: Option<Duration>,
-    /// with their secrets, for TLS; none where nobody can be reached
-    pub(crate) settings: Option<Arc<Settings>>,
-    /// secrets that the guest is not told, for its HTTP headers
-    pub(crate) unsealed: Option<Box<Unsealed>>,
-    pub(crate) trace: bool,
-    /// the call is recorded or replayed: it gets an instance of its own, is not counted, and quarantine lets it pass
-    pub(crate) tape: Option<Tape>,
-    /// with a tape: in an instance that serves more such calls
-    pub(crate) reuse: bool,
-    /// what is known of how it begins
-    pub(crate) opening: Opening,
-    /// a connection that a call before has left to it
-    pub(crate) kept: Option<Kept>,
-    /// what a check is asked
-    pub(crate) question: Option<Question>,
-}
-
-/// Why there is no answer.
-pub(crate) enum Failure {
-    /// the time was up while the guest waited for the outside: the outside was slow
-    OutsideTooSlow,
-    /// the same, and it was not the target of the check
-    EndpointTooSlow,
-    /// the plugin, or the host on its behalf
-    Plugin(PluginError),
-}
-
-/// What a call used.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cost {
-    /// time in which the guest computed, start of its instance included
-    pub computing: Duration,
-    /// bytes of linear memory of the instance when the call ended
-    pub memory: u64,
-    /// bytes that went to the target and came from it
-    pub traffic: u64,
-    /// connections and HTTP exchanges
-    pub connections: u32,
-}
-
-/// How a call ended.
-pub(crate) struct Report<A> {
-    pub(crate) result: Result<A, Failure>,
-    pub(crate) took: Duration,
-    pub(crate) trace: Vec<HostCall>,
-    /// given back for what was noted in it
-    pub(crate) reach: Reach,
-    /// measured when there is a tape
-    pub(crate) cost: Cost,
-    /// what would have allowed the first thing that the guest asked for in vain
-    pub(crate) refused: Option<String>,
-    /// what it leaves for the calls after it
-    pub(crate) learnt: Option<Learnt>,
-    /// a connection for the next one
-    pub(crate) kept: Option<Kept>,
-    /// it began otherwise than was known, and has to be made again
-    pub(crate) otherwise: bool,
-}
-
-impl<A> Report<A> {
-    /// Of a call for which there was no instance.
-    fn without_guest(result: Result<A, Failure>, took: Duration) -> Self {
-        Self {
-            result,
-            took,
-            trace: Vec::new(),
-            reach: Reach::Nothing,
-            cost: Cost::default(),
-            refused: None,
-            learnt: None,
-            kept: None,
-            otherwise: false,
-        }
-    }
-
-    fn not_begun(error: PluginError) -> Self {
-        Self::without_guest(Err(Failure::Plugin(error)), Duration::ZERO)
-    }
-}
+use crate::trace::HeldUp;
+use faults::{broke, cannot_begin, for_want_of, overloaded, too_late, troubled};
+use std::future::poll_fn;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout_at};
 
 /// Makes the call and counts how it ended. Must run on the guests' runtime.
 pub(crate) async fn call<W: World, E: Export<W>>(
@@ -231,10 +110,6 @@ async fn permits<W: World>(
 async fn permit(semaphore: &Semaphore, ends: Instant) -> Option<SemaphorePermit<'_>> {
     // the semaphores are never closed
     timeout_at(ends, semaphore.acquire()).await.ok()?.ok()
-}
-
-fn overloaded<W: World>(plugin: &Plugin<W>, text: &str) -> PluginError {
-    PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned() }
 }
 
 async fn bounded<W: World, E: Export<W>>(
@@ -330,19 +205,6 @@ async fn bounded<W: World, E: Export<W>>(
     Report { result, took, trace, reach, cost, refused, learnt, kept, otherwise }
 }
 
-/// A guest that gave up after it was refused something did so for want of a grant: the operator's to mend, and no
-/// fault of the plugin.
-fn for_want_of(refusal: &Refusal, failure: Failure) -> Failure {
-    match failure {
-        Failure::Plugin(PluginError::Fault {
-            plugin,
-            kind: FaultKind::Internal | FaultKind::Unsupported,
-            message,
-        }) => Failure::Plugin(PluginError::Refused { plugin, message, grant: refusal.to_string() }),
-        other => other,
-    }
-}
-
 /// The time in which a call was not waiting.
 #[derive(Clone, Copy, Default)]
 struct Busy {
@@ -381,11 +243,6 @@ fn by_itself<W: World>(guest: &Guest<W>, busy: Busy, took: Duration) -> Option<F
     }
 }
 
-/// The target did answer, and the guest had no time left to say what that means.
-fn too_late<W: World>(plugin: &Plugin<W>) -> PluginError {
-    overloaded(plugin, "too little time was left when the target had answered")
-}
-
 /// What the call used of its bounds.
 fn cost<W: World>(plugin: &Plugin<W>, guest: &Guest<W>) -> Cost {
     let (state, limits) = (guest.store.data(), &plugin.manifest.limits);
@@ -414,98 +271,4 @@ async fn run<W: World, E: Export<W>>(
         None => slot.insert(plugin.instantiate(call, realm).await?),
     };
     export.call(&mut guest.store, &guest.exports).await
-}
-
-/// The instance could not be made.
-fn cannot_begin<W: World>(plugin: &Plugin<W>, error: wasmtime::Error) -> PluginError {
-    if error.is::<PoolConcurrencyLimitError>() {
-        return overloaded(plugin, "the instance pool is exhausted");
-    }
-    if error.is::<wasmtime::Trap>() || error.is::<OutOfCpu>() {
-        return broke(plugin, error, String::new());
-    }
-    // mapping memory failed, or the like: the host's trouble
-    overloaded(plugin, &sanitize::one_line(&format!("{error:#}"), 256))
-}
-
-/// The guest, or a host function on its behalf, ended the call.
-fn broke<W: World>(plugin: &Plugin<W>, error: wasmtime::Error, said: String) -> PluginError {
-    let name = plugin.name.to_string();
-    if error.is::<OutOfCpu>() {
-        return PluginError::Cpu { plugin: name, limit: plugin.manifest.cpu() };
-    }
-    let cause = error.root_cause().to_string();
-    if cause.contains("fuel allocated for hostcalls") {
-        return PluginError::OutputTooLarge { plugin: name, text: "more than 1 MiB in one host call".into() };
-    }
-    let text = if said.is_empty() { cause } else { format!("{cause}; {said}") };
-    PluginError::Trap { plugin: name, text: sanitize::one_line(&text, 512) }
-}
-
-fn troubled<W: World>(plugin: &Plugin<W>, trouble: Trouble) -> PluginError {
-    let plugin = plugin.name.to_string();
-    let fault = |kind, message: String| PluginError::Fault {
-        plugin: plugin.clone(),
-        kind,
-        message: sanitize::one_line(&message, 256),
-    };
-    match trouble {
-        Trouble::Fault(types::Fault::BadSettings(problem)) => {
-            fault(FaultKind::BadSettings, format!("setting '{}': {}", problem.key, problem.message))
-        }
-        Trouble::Fault(types::Fault::Unsupported(text)) => fault(FaultKind::Unsupported, text),
-        Trouble::Fault(types::Fault::Internal(text)) => fault(FaultKind::Internal, text),
-        Trouble::TooLarge(text) => PluginError::OutputTooLarge { plugin, text },
-        Trouble::Wrong(text) => PluginError::WrongAnswer { plugin, text },
-    }
-}
-
-/// `about.describe`
-pub(crate) struct Describe;
-
-impl<W: World> Export<W> for Describe {
-    type Answer = types::Descriptor;
-    async fn call(
-        &self,
-        store: &mut Store<GuestState>,
-        exports: &W::Exports,
-    ) -> wasmtime::Result<Result<types::Descriptor, Trouble>> {
-        Ok(Ok(W::describe(exports, store).await?))
-    }
-}
-
-/// `about.validate`
-pub(crate) struct Validate<'a>(pub(crate) Vec<(&'a str, &'a str)>);
-
-impl<W: World> Export<W> for Validate<'_> {
-    type Answer = Vec<types::Problem>;
-    async fn call(
-        &self,
-        store: &mut Store<GuestState>,
-        exports: &W::Exports,
-    ) -> wasmtime::Result<Result<Vec<types::Problem>, Trouble>> {
-        Ok(Ok(W::validate(exports, store, &self.0).await?))
-    }
-}
-
-impl Request {
-    /// For `describe` and `validate`: nothing to reach, and more time than on the probing path, because the first
-    /// call of an interpreted guest starts its interpreter.
-    pub(crate) fn about() -> Self {
-        Self {
-            realm: None,
-            party: Party::default(),
-            reach: Reach::Nothing,
-            deadline: Duration::from_secs(2),
-            cpu: Some(Duration::from_millis(500)),
-            settings: None,
-            unsealed: None,
-            trace: false,
-            tape: None,
-            reuse: false,
-            opening: Opening::None,
-            kept: None,
-            question: None,
-        }
-    }
 }

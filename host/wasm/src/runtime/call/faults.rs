@@ -1,0 +1,77 @@
+//! Converts the ways in which a call can fail into plugin errors.
+
+use super::report::Failure;
+use super::request::Trouble;
+use crate::bindings::since_v0_1_4::types;
+use crate::error::FaultKind;
+use crate::policy::denial::Refusal;
+use crate::runtime::plugin::{OutOfCpu, Plugin};
+use crate::sandbox::world::World;
+use crate::{PluginError, sanitize};
+use wasmtime::PoolConcurrencyLimitError;
+
+pub(super) fn overloaded<W: World>(plugin: &Plugin<W>, text: &str) -> PluginError {
+    PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned() }
+}
+
+/// A guest that gave up after it was refused something did so for want of a grant: the operator's to mend, and no
+/// fault of the plugin.
+pub(super) fn for_want_of(refusal: &Refusal, failure: Failure) -> Failure {
+    match failure {
+        Failure::Plugin(PluginError::Fault {
+            plugin,
+            kind: FaultKind::Internal | FaultKind::Unsupported,
+            message,
+        }) => Failure::Plugin(PluginError::Refused { plugin, message, grant: refusal.to_string() }),
+        other => other,
+    }
+}
+
+/// The target did answer, and the guest had no time left to say what that means.
+pub(super) fn too_late<W: World>(plugin: &Plugin<W>) -> PluginError {
+    overloaded(plugin, "too little time was left when the target had answered")
+}
+
+/// The instance could not be made.
+pub(super) fn cannot_begin<W: World>(plugin: &Plugin<W>, error: wasmtime::Error) -> PluginError {
+    if error.is::<PoolConcurrencyLimitError>() {
+        return overloaded(plugin, "the instance pool is exhausted");
+    }
+    if error.is::<wasmtime::Trap>() || error.is::<OutOfCpu>() {
+        return broke(plugin, error, String::new());
+    }
+    // mapping memory failed, or the like: the host's trouble
+    overloaded(plugin, &sanitize::one_line(&format!("{error:#}"), 256))
+}
+
+/// The guest, or a host function on its behalf, ended the call.
+pub(super) fn broke<W: World>(plugin: &Plugin<W>, error: wasmtime::Error, said: String) -> PluginError {
+    let name = plugin.name.to_string();
+    if error.is::<OutOfCpu>() {
+        return PluginError::Cpu { plugin: name, limit: plugin.manifest.cpu() };
+    }
+    let cause = error.root_cause().to_string();
+    if cause.contains("fuel allocated for hostcalls") {
+        return PluginError::OutputTooLarge { plugin: name, text: "more than 1 MiB in one host call".into() };
+    }
+    let text = if said.is_empty() { cause } else { format!("{cause}; {said}") };
+    PluginError::Trap { plugin: name, text: sanitize::one_line(&text, 512) }
+}
+
+pub(super) fn troubled<W: World>(plugin: &Plugin<W>, trouble: Trouble) -> PluginError {
+    let plugin = plugin.name.to_string();
+    let fault = |kind, message: String| PluginError::Fault {
+        plugin: plugin.clone(),
+        kind,
+        message: sanitize::one_line(&message, 256),
+    };
+    match trouble {
+        Trouble::Fault(types::Fault::BadSettings(problem)) => {
+            fault(FaultKind::BadSettings, format!("setting '{}': {}", problem.key, problem.message))
+        }
+        Trouble::Fault(types::Fault::Unsupported(text)) => fault(FaultKind::Unsupported, text),
+        Trouble::Fault(types::Fault::Internal(text)) => fault(FaultKind::Internal, text),
+        Trouble::TooLarge(text) => PluginError::OutputTooLarge { plugin, text },
+        Trouble::Wrong(text) => PluginError::WrongAnswer { plugin, text },
+    }
+}
