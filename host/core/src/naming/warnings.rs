@@ -2,7 +2,6 @@
 //! asks for it.
 
 use super::effect::TargetId;
-use super::probe::Probes;
 use super::{Check, Naming};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, KEY_WARNING, KEY_WARNINGS, Metadata};
@@ -16,7 +15,7 @@ use std::collections::btree_map::Entry;
 pub(super) struct Warned(BTreeMap<ServiceKey, usize>);
 
 impl Warned {
-    fn change(&mut self, service: ServiceKey, is_warned: bool) {
+    pub(super) fn change(&mut self, service: ServiceKey, is_warned: bool) {
         match self.0.entry(service) {
             Entry::Vacant(none) if is_warned => drop(none.insert(1)),
             Entry::Vacant(_) => {}
@@ -82,31 +81,5 @@ impl Naming {
             _ => return,
         };
         self.found.entry((service.clone(), edit)).or_default().push((instance.metadata_id(), None));
-    }
-}
-
-impl Probes {
-    /// Takes in what a check concluded. A warning lasts until `rise` other conclusions followed, so that one which comes and goes is
-    /// told once. Answers whether there is one, where that is news.
-    pub(super) fn conclude(&mut self, id: TargetId, outcome: Outcome, rise: u32) -> Option<bool> {
-        let probe = self.get_mut(id)?;
-        let left = match outcome {
-            Outcome::Warning => rise.max(1),
-            Outcome::Inconclusive => probe.warned,
-            Outcome::Passed | Outcome::Failed | Outcome::FailedNow => probe.warned.saturating_sub(1),
-        };
-        let was_warned = std::mem::replace(&mut probe.warned, left) > 0;
-        let is_warned = left > 0;
-        let service = (was_warned != is_warned).then(|| probe.service.clone())?;
-        self.warned.change(service, is_warned);
-        Some(is_warned)
-    }
-
-    /// The target is gone, or another member checks it now.
-    pub(super) fn forget_warning(&mut self, id: TargetId) {
-        let Some(probe) = self.get_mut(id).filter(|probe| probe.warned > 0) else { return };
-        probe.warned = 0;
-        let service = probe.service.clone();
-        self.warned.change(service, false);
     }
 }

@@ -1,7 +1,6 @@
 //! What went wrong, apart from how each generation of the API says it.
 
 use super::codes::{self, Code};
-use super::reply::{self, Reply};
 use crate::access::Denied;
 use http::StatusCode;
 use muster_base::incident::incident;
@@ -23,12 +22,12 @@ pub enum Dialect {
 /// A request that is not answered as asked. Holds only what the client may read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ApiError {
-    status: StatusCode,
-    kind: Kind,
+    pub(super) status: StatusCode,
+    pub(super) kind: Kind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Kind {
+pub(super) enum Kind {
     /// A required parameter: its name, its Java type, whether Nacos leaves the check to its framework, and, where it may
     /// have been sent in a way that is not read, a remark on that.
     Missing { name: &'static str, kind: &'static str, framework: bool, elsewhere: String },
@@ -162,40 +161,6 @@ impl ApiError {
         match self.kind {
             Kind::Denied(denied) => Some(denied),
             _ => None,
-        }
-    }
-
-    /// The reply in `dialect`.
-    pub fn render(&self, dialect: Dialect) -> Reply {
-        let encoded = match dialect {
-            Dialect::Text => Ok(self.as_text()),
-            Dialect::Rest => self.as_rest(),
-            Dialect::Envelope => self.as_envelope(),
-        };
-        encoded.unwrap_or_else(|_| self.as_text())
-    }
-
-    fn as_text(&self) -> Reply {
-        reply::text(self.status, self.text().into_owned())
-    }
-
-    fn as_rest(&self) -> Result<Reply, Self> {
-        let body = serde_json::json!({"code": self.status.as_u16(), "message": self.text(), "data": null});
-        reply::json_with(self.status, &body)
-    }
-
-    fn as_envelope(&self) -> Result<Reply, Self> {
-        match &self.kind {
-            Kind::Missing { name, kind, elsewhere, .. } => {
-                let text = format!("Required parameter '{name}' type {kind} is not present{elsewhere}");
-                let code = codes::PARAMETER_MISSING;
-                reply::result(self.status, code, code.message, &text)
-            }
-            Kind::Coded { code, text } => reply::result(self.status, *code, code.message, text),
-            Kind::Bare(_) | Kind::Denied(_) => Ok(self.as_text()),
-            Kind::Fault(text) => {
-                reply::result(self.status, codes::SERVER_ERROR, text, &serde_json::Value::Null)
-            }
         }
     }
 }

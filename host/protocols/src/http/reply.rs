@@ -1,7 +1,7 @@
 //! Replies: a body of few pieces, and the envelopes around data.
 
 use super::codes::{self, Code};
-use super::error::ApiError;
+use super::error::{ApiError, Dialect, Kind};
 use super::stream::{Aborted, Source, Stream, stream};
 use crate::around::around;
 use bytes::Bytes;
@@ -264,6 +264,40 @@ pub fn rest<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
 /// [`ApiError`] (500) when it cannot be encoded.
 pub fn rest_failed(code: u16, message: &str) -> Result<Reply, ApiError> {
     json(&RestResult::<()> { code, message: Some(message), data: None })
+}
+
+impl ApiError {
+    /// The reply in `dialect`.
+    pub fn render(&self, dialect: Dialect) -> Reply {
+        let encoded = match dialect {
+            Dialect::Text => Ok(self.as_text()),
+            Dialect::Rest => self.as_rest(),
+            Dialect::Envelope => self.as_envelope(),
+        };
+        encoded.unwrap_or_else(|_| self.as_text())
+    }
+
+    fn as_text(&self) -> Reply {
+        text(self.status, self.text().into_owned())
+    }
+
+    fn as_rest(&self) -> Result<Reply, Self> {
+        let body = serde_json::json!({"code": self.status.as_u16(), "message": self.text(), "data": null});
+        json_with(self.status, &body)
+    }
+
+    fn as_envelope(&self) -> Result<Reply, Self> {
+        match &self.kind {
+            Kind::Missing { name, kind, elsewhere, .. } => {
+                let text = format!("Required parameter '{name}' type {kind} is not present{elsewhere}");
+                let code = codes::PARAMETER_MISSING;
+                result(self.status, code, code.message, &text)
+            }
+            Kind::Coded { code, text } => result(self.status, *code, code.message, text),
+            Kind::Bare(_) | Kind::Denied(_) => Ok(self.as_text()),
+            Kind::Fault(text) => result(self.status, codes::SERVER_ERROR, text, &serde_json::Value::Null),
+        }
+    }
 }
 
 #[cfg(test)]

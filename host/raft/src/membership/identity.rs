@@ -19,12 +19,18 @@
 //! What nobody who is there can know is not found: a folder that was set back while every member that had seen it later
 //! was down, too.
 
-use crate::membership::group::Group;
-use crate::schema::records::{AppliedRecord, MembershipRecord};
+mod claim;
+mod retirement;
+
+pub use claim::{Claim, Life, Refusal, Unrecognised};
+pub(crate) use retirement::{Replicated, retire};
+
+use super::group::Group;
 use crate::schema::tables::meta;
-use crate::storage::db::{Db, DbError, TxnError, blocking, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, blocking, get_meta, put_meta};
 use crate::types::NodeId;
-use redb::{Durability, ReadTransaction, WriteTransaction};
+use redb::{Durability, WriteTransaction};
+use retirement::retired;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,93 +41,11 @@ use tokio::time::{Instant, sleep};
 
 /// Former lives that a member remembers. One that was away for longer is let in with an empty data directory.
 const FORMER_MOST: usize = 512;
-/// Members that were taken out and are remembered.
-const RETIRED_MOST: usize = 1_000;
 /// Lives of one member that are remembered as copies.
 const MAX_COPIES: usize = 16;
 /// How long the former life of a member has for its answer.
 const PROOF_MOST: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-
-/// One start of a store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Life(u64);
-
-impl Life {
-    fn draw() -> Self {
-        // below 2^53: every reader of JSON keeps all digits
-        Self(rand::random_range(1..1 << 53))
-    }
-}
-
-/// Who a member says it is, to be told to each other member at the beginning of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
-    /// its id
-    pub node: u64,
-    /// this start of it
-    pub life: Life,
-    /// the starts before, the newest last
-    pub former: Vec<Life>,
-    /// the group that it belongs to
-    pub group: Option<Group>,
-    /// index of the last entry that it has
-    pub last_log: Option<u64>,
-}
-
-/// Why a member is not taken for whom it claims to be. Its data are not used, and not changed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Refusal {
-    /// Somebody else lives this life.
-    #[error(
-        "another running node has the same member id, so one of the two data directories is a copy (or both were standalone \
-         nodes with the same node.id). Find the other node with `muster status`, stop the one that runs on the copy, and \
-         restart this one if it is the original. Do not delete either directory"
-    )]
-    Taken,
-    /// Other members have seen this member do what its data know nothing of.
-    #[error(
-        "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
-         back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
-         lost, and `muster status` shows a leader among the other members, move this one aside and start the node with \
-         an empty one. Without such a leader keep it: it may hold the last copy of the data"
-    )]
-    Outdated,
-    /// It was a member once.
-    #[error(
-        "this member was taken out of the group{}. Its data directory is left as it is. Start the node with the directory \
-         of the member that has its place; or, if `muster status` shows a leader among the other members, move this one aside \
-         and start the node with an empty one",
-        successor(*by)
-    )]
-    Replaced {
-        /// who has its place now
-        by: Option<u64>,
-    },
-}
-
-fn successor(by: Option<u64>) -> String {
-    by.map_or_else(String::new, |by| format!(", and member {by} has its place"))
-}
-
-/// Why a connection is not made.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum Unrecognised {
-    /// The other end has to be told.
-    #[error("{0}")]
-    Refused(Refusal),
-    /// It has the id of this very member: one of the two is a copy, and the others know which.
-    #[error("it has the id of this member")]
-    Itself,
-    /// It cannot be said yet; the next attempt may find out.
-    #[error("it cannot be said yet whether a former connection of this member still lives")]
-    Unsettled,
-    /// What was found out could not be written down.
-    #[error("{0}")]
-    Storage(String),
-}
 
 /// The own lives, as they are in the file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -141,23 +65,6 @@ struct SeenRecord {
     /// lives that claimed its id while it was proved to run
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     copies: Vec<Life>,
-}
-
-/// How far the leader has seen the log of a member reach; nothing on other members.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Replicated {
-    /// the last entry that the member has acknowledged
-    pub(crate) matched: Option<u64>,
-    /// the last of these that is known to be committed, which no later leader takes back
-    pub(crate) committed: Option<u64>,
-}
-
-/// A member that was taken out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct RetiredRecord {
-    address: String,
-    /// the entry that took it out
-    index: u64,
 }
 
 /// Whom this node knows, and who it is.
@@ -473,39 +380,6 @@ impl SeenRecord {
             self.copies.drain(..self.copies.len().saturating_sub(MAX_COPIES));
         }
     }
-}
-
-/// Whether `node` was taken out, and who has its address now.
-fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Option<NodeId>>, TxnError> {
-    let all: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
-    let Some(retired) = all.get(&node) else { return Ok(None) };
-    let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
-    let members = applied.membership.membership().members();
-    Ok(Some(members.into_iter().find(|member| member.address == retired.address).map(|member| member.id)))
-}
-
-/// Remembers who is a member no longer.
-pub(crate) fn retire(
-    txn: &WriteTransaction,
-    before: &MembershipRecord,
-    after: &MembershipRecord,
-    index: u64,
-) -> Result<(), TxnError> {
-    let stays = |id: &NodeId| after.addresses().contains_key(id);
-    let known: Option<BTreeMap<NodeId, RetiredRecord>> = get_meta(txn, meta::RETIRED)?;
-    let back = known.iter().flat_map(BTreeMap::keys).any(stays);
-    if before.addresses().keys().all(stays) && !back {
-        return Ok(());
-    }
-    let mut all = known.unwrap_or_default();
-    let gone = before.addresses().iter().filter(|(id, _)| !stays(id));
-    all.extend(gone.map(|(id, address)| (*id, RetiredRecord { address: address.clone(), index })));
-    all.retain(|id, _| !stays(id));
-    while all.len() > RETIRED_MOST {
-        let oldest = all.iter().min_by_key(|(_, record)| record.index).map(|(id, _)| *id);
-        oldest.and_then(|id| all.remove(&id));
-    }
-    put_meta(txn, meta::RETIRED, &all)
 }
 
 #[cfg(test)]

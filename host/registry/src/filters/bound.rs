@@ -1,7 +1,8 @@
 //! Filters that all members have agreed on: bound and freed by commands while the nodes run.
 
+use super::binding::{Binding, bind, judge};
 use super::unanswered::LOOK;
-use super::{Binding, FilterError, Filters, bind, covers, judge, lock};
+use super::{FilterError, Filters, covers, lock};
 use crate::agreed::Agreed;
 use crate::naming::NamingHandle;
 use crate::plugins::Identity;

@@ -2,7 +2,8 @@
 //!
 //! Kept by address, not by place in a list, since by the time the filter fails the list is another one.
 
-use super::{ListKey, Which};
+use super::cache::ListKey;
+use crate::encoded::Which;
 use arcstr::ArcStr;
 use muster_core::{Instance, ServiceKey};
 use muster_wasm::{Asked, FilterSubscriber};

@@ -2,9 +2,14 @@ use super::*;
 use crate::lists::Lists;
 use crate::naming::Published;
 use crate::{plugins, wire};
-use muster_core::Instance;
-use muster_core::naming::Protection;
+use muster_core::health::Scope;
+use muster_core::naming::{Protection, Query, ServiceSnapshot};
+use muster_core::plugin::PluginKind;
+use muster_core::{Instance, ServiceKey};
+use muster_settings::FilterPolicy;
 use muster_wasm::HostOptions;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 const PLUGIN: &str = "same-cluster-first";
 

@@ -254,6 +254,17 @@ impl Shipped {
     }
 }
 
+impl Digest {
+    /// Whether `bytes` have this digest.
+    ///
+    /// # Errors
+    /// [`ArtifactError::Digest`].
+    pub fn check(&self, bytes: &[u8]) -> Result<(), ArtifactError> {
+        let found = Self::of(bytes);
+        if found == *self { Ok(()) } else { Err(ArtifactError::Digest { expected: self.clone(), found }) }
+    }
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;

@@ -1,13 +1,8 @@
 //! Why a registry does not do what it is asked.
 
 use super::artifact::ArtifactError;
-use super::transport::Answer;
-use http::uri::Authority;
-use http::{Method, StatusCode, Uri};
+use http::{Method, StatusCode};
 use std::path::PathBuf;
-
-/// Characters of an error that a registry gives.
-const EXCERPT: usize = 300;
 
 /// Why a registry does not do what it is asked.
 #[derive(Debug, thiserror::Error)]
@@ -62,13 +57,4 @@ pub enum RegistryError {
     /// The artifact is none of ours, or not the one that was asked for.
     #[error(transparent)]
     Artifact(#[from] ArtifactError),
-}
-
-/// What a registry answered instead of doing it.
-pub(super) fn refused(method: Method, uri: &Uri, answer: &Answer) -> RegistryError {
-    let said: String = String::from_utf8_lossy(&answer.body).chars().take(EXCERPT).collect();
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    // the query may hold a session
-    let uri = format!("{}{}", uri.authority().map(Authority::as_str).unwrap_or_default(), uri.path());
-    RegistryError::Refused { method, uri, status: answer.status, said }
 }

@@ -1,6 +1,5 @@
 //! Where an artifact is: `REGISTRY/REPOSITORY[:TAG][@sha256:HEX]`.
 
-use super::artifact::ArtifactError;
 use crate::sha256;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -20,15 +19,6 @@ impl Digest {
     /// The hex digits.
     pub fn hex(&self) -> &str {
         self.0.strip_prefix("sha256:").unwrap_or(&self.0)
-    }
-
-    /// Whether `bytes` have this digest.
-    ///
-    /// # Errors
-    /// [`ArtifactError::Digest`].
-    pub fn check(&self, bytes: &[u8]) -> Result<(), ArtifactError> {
-        let found = Self::of(bytes);
-        if found == *self { Ok(()) } else { Err(ArtifactError::Digest { expected: self.clone(), found }) }
     }
 }
 

@@ -4,10 +4,10 @@
 
 use super::artifact::{Artifact, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, Named, Shipped};
 use super::challenge::Challenge;
-use super::error::{RegistryError, refused};
+use super::error::RegistryError;
 use super::place;
 use super::reference::{Digest, Reference};
-use super::transport::{Answer, Stream, connector, send};
+use super::transport::{Answer, Stream, connector, refused, send};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;

@@ -2,7 +2,8 @@
 
 use super::error::RegistryError;
 use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode};
+use http::uri::Authority;
+use http::{HeaderMap, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -101,4 +102,16 @@ pub fn connector(authorities: Option<&Path>, own: Option<&Path>) -> Result<TlsCo
         }
     };
     Ok(TlsConnector::from(Arc::new(config)))
+}
+
+/// Characters of an error that a registry gives.
+const EXCERPT: usize = 300;
+
+/// What a registry answered instead of doing it.
+pub(super) fn refused(method: Method, uri: &Uri, answer: &Answer) -> RegistryError {
+    let said: String = String::from_utf8_lossy(&answer.body).chars().take(EXCERPT).collect();
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    // the query may hold a session
+    let uri = format!("{}{}", uri.authority().map(Authority::as_str).unwrap_or_default(), uri.path());
+    RegistryError::Refused { method, uri, status: answer.status, said }
 }

@@ -1,0 +1,62 @@
+//! Records the members that were removed or replaced, so that they cannot return.
+
+use crate::schema::records::{AppliedRecord, MembershipRecord};
+use crate::schema::tables::meta;
+use crate::storage::db::{TxnError, get_meta, put_meta};
+use crate::types::NodeId;
+use redb::{ReadTransaction, WriteTransaction};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Members that were taken out and are remembered.
+const RETIRED_MOST: usize = 1_000;
+
+/// How far the leader has seen the log of a member reach; nothing on other members.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Replicated {
+    /// the last entry that the member has acknowledged
+    pub(crate) matched: Option<u64>,
+    /// the last of these that is known to be committed, which no later leader takes back
+    pub(crate) committed: Option<u64>,
+}
+
+/// A member that was taken out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct RetiredRecord {
+    address: String,
+    /// the entry that took it out
+    index: u64,
+}
+
+/// Whether `node` was taken out, and who has its address now.
+pub(super) fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Option<NodeId>>, TxnError> {
+    let all: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
+    let Some(retired) = all.get(&node) else { return Ok(None) };
+    let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+    let members = applied.membership.membership().members();
+    Ok(Some(members.into_iter().find(|member| member.address == retired.address).map(|member| member.id)))
+}
+
+/// Remembers who is a member no longer.
+pub(crate) fn retire(
+    txn: &WriteTransaction,
+    before: &MembershipRecord,
+    after: &MembershipRecord,
+    index: u64,
+) -> Result<(), TxnError> {
+    let stays = |id: &NodeId| after.addresses().contains_key(id);
+    let known: Option<BTreeMap<NodeId, RetiredRecord>> = get_meta(txn, meta::RETIRED)?;
+    let back = known.iter().flat_map(BTreeMap::keys).any(stays);
+    if before.addresses().keys().all(stays) && !back {
+        return Ok(());
+    }
+    let mut all = known.unwrap_or_default();
+    let gone = before.addresses().iter().filter(|(id, _)| !stays(id));
+    all.extend(gone.map(|(id, address)| (*id, RetiredRecord { address: address.clone(), index })));
+    all.retain(|id, _| !stays(id));
+    while all.len() > RETIRED_MOST {
+        let oldest = all.iter().min_by_key(|(_, record)| record.index).map(|(id, _)| *id);
+        oldest.and_then(|id| all.remove(&id));
+    }
+    put_meta(txn, meta::RETIRED, &all)
+}
