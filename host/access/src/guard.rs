@@ -1,11 +1,11 @@
 //! Who somebody is who asks something, and what he may at this moment.
 
-use super::known::{KEY, KnownUser};
+use super::known::KnownUser;
 use super::tokens::Holder;
 use super::{Access, files, tokens};
 use futures_util::future::BoxFuture;
 use muster_core::Millis;
-use muster_core::access::{Account, Anybody, Right, Rights, Who};
+use muster_core::access::{Account, Anybody, Credential, Lockout, Login, LoginEnded, Right, Rights, Who};
 use muster_core::audit::By;
 use muster_protocols::access::{Credentials, Denied, Guard};
 use muster_protocols::http::{Answer, Recorder};
@@ -37,7 +37,7 @@ impl Access {
         self.0.known.is_administrated()
     }
 
-    fn of_token(&self, token: &str) -> Result<Arc<Account>, Denied> {
+    fn of_token(&self, token: &str) -> Result<Holder, Denied> {
         let own = &*self.0;
         // first: what changes while it is looked up is looked up again
         let changes = own.known.changes();
@@ -49,57 +49,25 @@ impl Access {
         let own = &*self.0;
         if let Some(digest) = files::digest_of_key(token) {
             let known = own.known.key(&digest).ok_or(Denied::NoToken)?;
-            let until = known.key.until.unwrap_or(Millis(u64::MAX));
-            return Ok(Holder { account: known.account.clone(), until });
+            let login =
+                Login { credential: Credential::Key(digest.as_str().into()), expires: known.key.until };
+            return Ok(Holder { account: known.account.clone(), login: login.into() });
         }
         let key = own.known.tokens().ok_or(Denied::Signature)?;
         let claims = tokens::read(&key, token, date.0 / 1_000)?;
         let known = own.known.user(&claims.sub).filter(|known| known.user.epoch == claims.epoch);
         let known = known.ok_or(Denied::Expired)?;
-        Ok(Holder { account: known.account.clone(), until: Millis(claims.exp.saturating_mul(1_000)) })
+        let expires = Millis(claims.exp.saturating_mul(1_000));
+        Ok(Holder { account: known.account.clone(), login: known.login(Some(expires)) })
     }
 
-    /// The user of this name and password.
-    ///
-    /// # Errors
-    /// [`Denied::Unknown`] for either being wrong, and [`Denied::Slowed`] after too many of those.
-    pub async fn log_in(&self, name: &str, password: &str, from: IpAddr) -> Result<Arc<Account>, Denied> {
-        Ok(self.user_of(name, password, from).await?.account.clone())
+    pub(crate) fn who(&self, account: Arc<Account>, login: Option<Arc<Login>>) -> Who {
+        Who { account: Some(account), anybody: self.anybody(false), login }
     }
 
-    pub(crate) async fn user_of(
-        &self,
-        name: &str,
-        password: &str,
-        from: IpAddr,
-    ) -> Result<Arc<KnownUser>, Denied> {
-        let own = &*self.0;
-        let may = || match own.guesses.wait(name, from, own.clock.now()) {
-            Some(wait) => Err(Denied::Slowed(wait)),
-            None => Ok(()),
-        };
-        let known = own.known.user(name);
-        let is_right = match &known {
-            Some(known) => {
-                let kept = (known.user.password.0.as_str(), known.user.epoch);
-                own.passwords.verify(name, password, kept, may).await?
-            }
-            None => {
-                may()?;
-                own.passwords.of_nobody(password).await;
-                false
-            }
-        };
-        if let Some(known) = known.filter(|_| is_right) {
-            return Ok(known);
-        }
-        own.guesses.wrong(name, from, own.clock.now());
-        tracing::debug!(user = name, %from, "a login failed");
-        Err(Denied::Unknown)
-    }
-
-    fn who(&self, account: Arc<Account>) -> Who {
-        Who { account: Some(account), anybody: self.anybody(false) }
+    /// Returns the caller of a request that carries the user's password.
+    fn with_password(&self, known: &KnownUser) -> Who {
+        self.who(known.account.clone(), Some(known.login(None)))
     }
 }
 
@@ -115,15 +83,17 @@ impl Guard for Access {
         if let Some((signature, signed)) = credentials.signature {
             let is_right = files::verify(&own.command_line, signature, &signed, own.clock.date());
             let account = || Account { name: COMMAND_LINE.into(), all: true, rights: Rights::default() };
-            return Some(if is_right { Ok(self.who(account().into())) } else { Err(Denied::Signature) });
+            return Some(if is_right {
+                Ok(self.who(account().into(), None))
+            } else {
+                Err(Denied::Signature)
+            });
         }
         if let Some(token) = credentials.token {
-            return Some(self.of_token(token).map(|account| self.who(account)));
+            return Some(self.of_token(token).map(|holder| self.who(holder.account, Some(holder.login))));
         }
         let Some((name, password)) = credentials.login else { return Some(Err(Denied::Unknown)) };
-        let known = own.known.user(name)?;
-        let is_right = own.passwords.is_remembered(name, password, known.user.epoch);
-        is_right.then(|| Ok(self.who(known.account.clone())))
+        Some(self.recall(name, password, credentials.from)?.map(|known| self.with_password(&known)))
     }
 
     fn verify<'a>(&'a self, credentials: Credentials<'a>) -> BoxFuture<'a, Result<Who, Denied>> {
@@ -131,19 +101,41 @@ impl Guard for Access {
             match (self.know(&credentials), credentials.login) {
                 (Some(known), _) => known,
                 (None, Some((name, password))) => {
-                    Ok(self.who(self.log_in(name, password, credentials.from).await?))
+                    Ok(self.with_password(&*self.user_of(name, password, credentials.from).await?))
                 }
                 (None, None) => Err(Denied::Unknown),
             }
         })
     }
 
-    fn by_now(&self, account: &Account) -> Option<Arc<Account>> {
-        let own = &*self.0;
-        match account.name.strip_prefix(KEY) {
-            Some(name) => own.known.key_named(name, own.clock.date()),
-            None => own.known.user(&account.name).map(|known| known.account.clone()),
+    fn verify_later(&self, credentials: &Credentials<'_>) {
+        if let Some((name, password)) = credentials.login {
+            self.0.monitor.verify_later(self.0.clock.now(), name, password, credentials.from);
         }
+    }
+
+    fn resume(&self, login: &Login, address: IpAddr) -> Result<Who, LoginEnded> {
+        let (own, date) = (&*self.0, self.0.clock.date());
+        let account = match &login.credential {
+            Credential::Key(digest) => {
+                let known = own.known.key(digest).filter(|known| !known.has_ended(date));
+                known.ok_or(LoginEnded::Revoked)?.account.clone()
+            }
+            Credential::Password { user, epoch } => {
+                let known = own.known.user(user).filter(|known| known.user.epoch == *epoch);
+                let known = known.ok_or(LoginEnded::Revoked)?;
+                let has_expired = login.expires.is_some_and(|expires| expires <= date);
+                if has_expired && !own.renewals.is_renewed(user, *epoch, address, date) {
+                    return Err(LoginEnded::Expired);
+                }
+                known.account.clone()
+            }
+        };
+        Ok(self.who(account, None))
+    }
+
+    fn report_lockout(&self, address: IpAddr, agent: &str, reason: &Lockout) {
+        self.0.monitor.report(self.0.clock.now(), address, agent, reason);
     }
 
     fn why_not(&self, right: Right) -> Denied {

@@ -6,7 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use dashmap::DashMap;
 use muster_core::Millis;
 use muster_core::access::{
-    ADMINISTRATOR, AccessKey, AccessRow, Account, Hidden, MachineKey, Policy, Rights, Role, User,
+    ADMINISTRATOR, AccessKey, AccessRow, Account, Credential, Hidden, Login, MachineKey, Policy, Rights,
+    Role, User,
 };
 use muster_core::persist::{Change, Row, RowKey};
 use muster_raft::Follow;
@@ -21,6 +22,14 @@ use tokio::sync::Notify;
 pub(crate) struct KnownUser {
     pub(crate) user: User,
     pub(crate) account: Arc<Account>,
+}
+
+impl KnownUser {
+    /// Returns a login with the user's current password.
+    pub(crate) fn login(&self, expires: Option<Millis>) -> Arc<Login> {
+        let credential = Credential::Password { user: self.account.name.clone(), epoch: self.user.epoch };
+        Arc::new(Login { credential, expires })
+    }
 }
 
 /// A key of a machine.
@@ -152,8 +161,11 @@ impl Known {
         self.keys.get(digest).map(|known| known.clone())
     }
 
-    /// What the key of this name may do at that date.
-    pub(crate) fn key_named(&self, name: &str, date: Millis) -> Option<Arc<Account>> {
+    /// Returns the account of a user, or of `key:NAME` unless that has expired at `date`.
+    pub(crate) fn account(&self, name: &str, date: Millis) -> Option<Arc<Account>> {
+        let Some(name) = name.strip_prefix(KEY) else {
+            return self.user(name).map(|known| known.account.clone());
+        };
         let found = self.keys.iter().find(|known| &*known.name == name && !known.has_ended(date))?;
         Some(found.account.clone())
     }

@@ -3,17 +3,22 @@
 //! Everything that lasts is in rows of the Raft group, so that a login counts on every member, and ends on all of them at once. A
 //! password is verified once and then remembered by a keyed digest, for as long as this process runs.
 
+mod authenticate;
+mod failures;
 pub mod files;
 mod guard;
 mod guesses;
 pub mod http;
 mod known;
+mod monitor;
 mod passwords;
+mod renewals;
 mod tokens;
 mod users;
 
 pub use known::Known;
 pub use passwords::{LONGEST, PasswordError, check as check_password};
+pub use renewals::{Renewal, Renewals};
 pub use users::{AccessError, NewKey};
 
 use guesses::Guesses;
@@ -67,6 +72,8 @@ struct Inner {
     options: Options,
     passwords: Passwords,
     guesses: Guesses,
+    monitor: monitor::Monitor,
+    renewals: Renewals,
     tokens: tokens::TokenCache,
     /// what the command line signs with, on this machine
     command_line: ring::hmac::Key,
@@ -75,6 +82,11 @@ struct Inner {
 }
 
 impl Access {
+    /// Returns the recent logins, which members share with each other.
+    pub fn renewals(&self) -> &Renewals {
+        &self.0.renewals
+    }
+
     /// Says which right each request of gRPC needs, for people to read.
     pub fn tell_of(&self, requests: impl Iterator<Item = (&'static str, Right)>) {
         self.0.requests.get_or_init(|| requests.collect());

@@ -71,7 +71,7 @@ impl Passwords {
     }
 
     /// The epoch changes with the password.
-    fn digest(&self, name: &str, password: &str, epoch: u64) -> [u8; 32] {
+    pub(crate) fn digest(&self, name: &str, password: &str, epoch: u64) -> [u8; 32] {
         let mut context = hmac::Context::with_key(&self.key);
         context.update(&epoch.to_be_bytes());
         context.update(&(name.len() as u64).to_be_bytes());
@@ -82,46 +82,42 @@ impl Passwords {
         digest
     }
 
-    /// Whether it was right before.
-    pub(crate) fn is_remembered(&self, name: &str, password: &str, epoch: u64) -> bool {
-        self.right.get(&self.digest(name, password, epoch)).is_some()
-    }
-
-    /// Whether it is right: those who ask for the same pair at once wait for one verification. `may` is asked before each.
+    /// Verifies `password` against `hash`, which is `None` for an unknown user. Concurrent callers with the same `digest` share
+    /// one verification.
+    ///
+    /// `admit` is called when it is the caller's turn, even if the password is cached: a cached answer must not overtake the
+    /// queue. Its value is returned with the result.
     ///
     /// # Errors
-    /// That of `may`.
-    pub(crate) async fn verify<E>(
+    /// That of `admit`.
+    pub(crate) async fn verify<T, E>(
         &self,
-        name: &str,
+        digest: [u8; 32],
         password: &str,
-        (hash, epoch): (&str, u64),
-        may: impl Fn() -> Result<(), E>,
-    ) -> Result<bool, E> {
-        let digest = self.digest(name, password, epoch);
-        let Err(place) = self.right.get_value_or_guard_async(&digest).await else { return Ok(true) };
-        may()?;
-        let is_right = self.compare(password, hash).await;
+        hash: Option<&str>,
+        admit: impl FnOnce() -> Result<T, E>,
+    ) -> Result<(bool, T), E> {
+        let cached = self.right.get_value_or_guard_async(&digest).await;
+        let _turn = self.turns.acquire().await;
+        let admitted = admit()?;
+        let Err(place) = cached else { return Ok((true, admitted)) };
+        let is_right = match hash {
+            Some(hash) => compare(password, hash).await,
+            None => {
+                compare(password, self.hash_of_nobody().await).await;
+                false
+            }
+        };
         if is_right {
             // Gone meanwhile at worst, and verified again then.
             let _ = place.insert(());
         }
-        Ok(is_right)
+        Ok((is_right, admitted))
     }
 
-    /// As long as for somebody, and never right.
-    pub(crate) async fn of_nobody(&self, password: &str) {
+    async fn hash_of_nobody(&self) -> &str {
         let drawn = || bcrypt::hash(random::<[u8; 16]>(), COST).unwrap_or_default();
-        let hashed = async || tokio::task::spawn_blocking(drawn).await.unwrap_or_default();
-        self.compare(password, self.nobody.get_or_init(hashed).await).await;
-    }
-
-    async fn compare(&self, password: &str, hash: &str) -> bool {
-        let Ok(_turn) = self.turns.acquire().await else { return false };
-        let (password, hash) = (password.to_owned(), hash.to_owned());
-        // bcrypt itself would look at its beginning only
-        let compared = move || password.len() <= LONGEST && bcrypt::verify(password, &hash).unwrap_or(false);
-        tokio::task::spawn_blocking(compared).await.unwrap_or(false)
+        self.nobody.get_or_init(async || tokio::task::spawn_blocking(drawn).await.unwrap_or_default()).await
     }
 
     /// What is kept of a new password.
@@ -135,6 +131,17 @@ impl Passwords {
         let hashed = tokio::task::spawn_blocking(move || bcrypt::hash(password, COST)).await;
         hashed.ok().and_then(Result::ok).ok_or(PasswordError::Hash)
     }
+}
+
+async fn compare(password: &str, hash: &str) -> bool {
+    // bcrypt itself would look at its beginning only
+    if password.len() > LONGEST {
+        return false;
+    }
+    let (password, hash) = (password.to_owned(), hash.to_owned());
+    tokio::task::spawn_blocking(move || bcrypt::verify(password, &hash).unwrap_or(false))
+        .await
+        .unwrap_or(false)
 }
 
 #[cfg(test)]
@@ -156,19 +163,20 @@ mod tests {
     async fn a047_a_pair_is_verified_once_however_many_ask() {
         let passwords = Passwords::new();
         let hash = passwords.hash("dana", "right one").await.unwrap();
-        let verified = std::sync::atomic::AtomicUsize::new(0);
-        let may = || {
-            verified.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-            Ok::<_, ()>(())
+        let ask = async |password: &str, hash: &str, epoch| {
+            let digest = passwords.digest("dana", password, epoch);
+            passwords.verify(digest, password, Some(hash), || Ok::<_, ()>(())).await.unwrap().0
         };
-        let ask = |password: &'static str| passwords.verify("dana", password, (&hash, 1), may);
-        let asked = futures_util::future::join_all((0..200).map(|_| ask("right one"))).await;
-        assert!(asked.into_iter().all(|answer| answer == Ok(true)));
-        assert_eq!(verified.load(std::sync::atomic::Ordering::Relaxed), 1);
-        assert!(passwords.is_remembered("dana", "right one", 1));
+        // Only the first caller has the hash, so the others succeed only by sharing its result.
+        let asked = (0..200).map(|caller| ask("right one", if caller == 0 { &hash } else { "" }, 1));
+        assert!(futures_util::future::join_all(asked).await.into_iter().all(|is_right| is_right));
         // another password has another epoch
-        assert!(!passwords.is_remembered("dana", "right one", 2));
-        assert_eq!(ask("wrong one").await, Ok(false));
-        assert!(!passwords.is_remembered("dana", "wrong one", 1));
+        assert!(!ask("right one", "", 2).await);
+        assert!(!ask("wrong one", &hash, 1).await);
+        let digest = passwords.digest("dana", "right one", 1);
+        assert_eq!(
+            passwords.verify(digest, "right one", Some(&hash), || Err::<(), _>("wait")).await,
+            Err("wait")
+        );
     }
 }

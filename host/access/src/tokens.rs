@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use muster_core::Millis;
-use muster_core::access::Account;
+use muster_core::access::{Account, Login};
 use muster_protocols::access::Denied;
 use quick_cache::sync::Cache;
 use ring::hmac;
@@ -52,8 +52,7 @@ pub(crate) fn read(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claims,
 #[derive(Clone)]
 pub(crate) struct Holder {
     pub(crate) account: Arc<Account>,
-    /// when the token ends
-    pub(crate) until: Millis,
+    pub(crate) login: Arc<Login>,
 }
 
 /// Maximum number of cached tokens.
@@ -69,7 +68,7 @@ impl TokenCache {
         Self(Cache::new(MAX_CACHED_TOKENS))
     }
 
-    /// Returns the account of `token` at `date`, after the given number of `changes`. Calls `look_up` on a cache miss.
+    /// Returns the holder of `token` at `date`, after the given number of `changes`. Calls `look_up` on a cache miss.
     ///
     /// # Errors
     /// Those of `look_up`, and [`Denied::Expired`].
@@ -79,7 +78,7 @@ impl TokenCache {
         date: Millis,
         changes: u64,
         look_up: impl FnOnce() -> Result<Holder, Denied>,
-    ) -> Result<Arc<Account>, Denied> {
+    ) -> Result<Holder, Denied> {
         let holder = match self.0.get(token) {
             Some((cached_at, holder)) if cached_at == changes => holder,
             _ => {
@@ -88,14 +87,18 @@ impl TokenCache {
                 holder
             }
         };
-        if holder.until <= date { Err(Denied::Expired) } else { Ok(holder.account) }
+        if holder.login.expires.is_some_and(|expires| expires <= date) {
+            Err(Denied::Expired)
+        } else {
+            Ok(holder)
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::access::Rights;
+    use muster_core::access::{Credential, Rights};
     use std::cell::Cell;
 
     fn key(byte: u8) -> hmac::Key {
@@ -113,7 +116,8 @@ mod tests {
             cache.holder("token", Millis(date), changes, || {
                 looked.set(looked.get() + 1);
                 let account = Account { name: "nacos".into(), all: true, rights: Rights::default() };
-                Ok(Holder { account: account.into(), until: Millis(100) })
+                let login = Login { credential: Credential::Key("".into()), expires: Some(Millis(100)) };
+                Ok(Holder { account: account.into(), login: login.into() })
             })
         };
         assert!(holder(1, 7).is_ok() && holder(99, 7).is_ok());

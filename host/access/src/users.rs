@@ -1,7 +1,9 @@
 //! Users, roles and keys: made, changed and removed on all members at once; and what a group needs before anybody can log in.
 
 use super::known::KnownUser;
+use super::monitor::Monitor;
 use super::passwords::PasswordError;
+use super::renewals::{Renewal, Renewals};
 use super::{Access, FIRST, Guesses, Inner, Known, Options, Passwords, files, tokens};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,6 +15,7 @@ use muster_core::persist::{Command, Reply};
 use muster_raft::{Behalf, ProposeError, Standing, Store};
 use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -80,6 +83,8 @@ impl Access {
         let (passwords, guesses, tokens) = (Passwords::new(), Guesses::new(), tokens::TokenCache::new());
         let requests = OnceLock::new();
         Ok(Self(Arc::new(Inner {
+            monitor: Monitor::new(clock.now()),
+            renewals: Renewals::new(),
             known,
             store,
             clock,
@@ -97,6 +102,10 @@ impl Access {
     pub fn start(&self, tasks: &Tasks, is_new: bool) {
         let access = self.clone();
         tasks.spawn("access", move |stop| access.keep(is_new, stop));
+        let access = self.clone();
+        tasks.spawn("login-failures", |stop| access.summarize_failures(stop));
+        let access = self.clone();
+        tasks.spawn("password-checks", |stop| access.verify_in_background(stop));
     }
 
     /// Waits until it is known what a group asks for that this node founds, and until the administrator of the settings can log in.
@@ -202,7 +211,11 @@ impl Access {
     ///
     /// # Errors
     /// While the group cannot write what it needs for that.
-    pub(crate) async fn issue(&self, known: &KnownUser) -> Result<(String, u64), AccessError> {
+    pub(crate) async fn issue(
+        &self,
+        known: &KnownUser,
+        address: IpAddr,
+    ) -> Result<(String, u64), AccessError> {
         let own = &*self.0;
         if own.known.tokens().is_none() {
             self.begin().await;
@@ -212,6 +225,10 @@ impl Access {
         let iat = own.clock.date().0 / 1_000;
         let (sub, epoch) = (known.account.name.to_string(), known.user.epoch);
         let claims = tokens::Claims { sub, exp: iat + life, iat, epoch };
+        if self.asks_clients() {
+            let expires = muster_core::Millis(claims.exp.saturating_mul(1_000));
+            own.renewals.issued(Renewal { user: claims.sub.clone(), epoch, address, expires });
+        }
         Ok((tokens::issue(&tokens, &claims), life))
     }
 
@@ -318,6 +335,7 @@ impl Access {
         if !is_allowed {
             return self.act(Act::Deny { role, permission }).await.map(drop);
         }
+        permission.check_grantable()?;
         match self.act(Act::Allow { role: role.clone(), permission }).await? {
             Reply::Missing => Err(AccessError::Refused(format!("role {role} not found!"))),
             _ => Ok(()),
@@ -331,6 +349,7 @@ impl Access {
     pub async fn create_key(&self, new: NewKey) -> Result<String, AccessError> {
         let NewKey { name, permissions, until } = new;
         let name = named(&name, "name")?;
+        permissions.iter().try_for_each(Permission::check_grantable)?;
         let (text, digest) = files::new_key();
         let key = MachineKey { digest, permissions, until, created: self.0.clock.date() };
         match self.act(Act::CreateKey { name: name.clone(), key }).await? {

@@ -1,5 +1,6 @@
 //! `muster status`: a whole cluster at a glance, whether all is well, and what to do where it is not.
 
+use super::access::lockouts::{self, AccessStatus};
 use super::node_api::Server;
 use super::plugin::pretty;
 use super::{Failure, exit, print_line, runtime};
@@ -52,6 +53,8 @@ struct Look {
     disk: Disk,
     registry: Option<Registry>,
     quarantined_plugins: Vec<String>,
+    /// Older releases do not report it.
+    access: Option<AccessStatus>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -303,6 +306,8 @@ fn as_text(members: &[Member], findings: &[Finding]) -> String {
         lines.extend(findings.iter().map(|Finding { what, then }| format!("- {what}\n  -> {then}")));
     }
     lines.extend(warnings(members));
+    let access: Vec<_> = members.iter().map(|member| member.status.as_ref()?.access.as_ref()).collect();
+    lines.extend(lockouts::lines(&access));
     lines.join("\n")
 }
 

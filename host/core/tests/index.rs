@@ -141,6 +141,7 @@ impl Node {
                 now,
                 Subscription {
                     client: address(port),
+                    login: None,
                     service: key(service),
                     ip: IP.into(),
                     port,

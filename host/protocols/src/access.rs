@@ -1,10 +1,9 @@
 //! Who asks: what a request says of that, and what a client is told who may not. Who somebody is, is known to a [`Guard`].
 
 use futures_util::future::{BoxFuture, ready};
-use muster_core::access::{Account, Action, Anybody, Right, Who};
+use muster_core::access::{Action, Anybody, Lockout, Login, LoginEnded, Place, Right, Thing, Who};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// What a request brings to show who sends it. Without `Debug`: none of it belongs into a log.
@@ -29,6 +28,9 @@ impl Credentials<'_> {
 
 /// The scheme of `Authorization` for a request that is signed with a file of the node, as the command line does.
 pub const SIGNED: &str = "Muster ";
+
+/// Prefix of the token that a failed login receives while clients need not log in. Such a token grants nothing.
+pub const ANONYMOUS_TOKEN_PREFIX: &str = "anonymous-";
 
 /// A request as it is signed.
 #[derive(Clone, Copy)]
@@ -107,35 +109,59 @@ pub trait Guard: Send + Sync {
     /// The same, however long it takes.
     fn verify<'a>(&'a self, credentials: Credentials<'a>) -> BoxFuture<'a, Result<Who, Denied>>;
 
-    /// What somebody may by now who has shown who he is before; none when he is nobody any more.
-    fn by_now(&self, account: &Account) -> Option<Arc<Account>>;
+    /// Verifies a password in the background, for a request that does not wait for the result.
+    fn verify_later(&self, _credentials: &Credentials<'_>) {}
+
+    /// Returns the current permissions of an earlier login by a client at `address`.
+    ///
+    /// # Errors
+    /// [`LoginEnded`]
+    fn resume(&self, login: &Login, address: IpAddr) -> Result<Who, LoginEnded>;
+
+    /// Returns whether a client that subscribed with `login` may still be notified about `place`.
+    fn may_receive(&self, login: Option<&Login>, address: IpAddr, place: &Place<'_>) -> bool {
+        let Some(login) = login.filter(|_| !self.anybody(false).clients) else { return true };
+        self.resume(login, address).is_ok_and(|who| who.may(Action::Read, place))
+    }
+
+    /// Records a client that would be refused if clients had to log in.
+    fn report_lockout(&self, _address: IpAddr, _agent: &str, _reason: &Lockout) {}
 
     /// Why somebody may not who does not say who he is.
     fn why_not(&self, right: Right) -> Denied;
 }
 
-/// Whether everybody may ask what needs `right`, so that nothing has to be known of who does. He is named where something is
-/// written.
-pub(crate) fn is_free(anybody: Anybody, right: Right) -> bool {
-    anybody.has(right) && !matches!(right, Right::To(Action::Write, _))
-}
-
 /// Who asks for something that needs `right`, which not everybody may from everywhere, or may be named for. None where a
 /// password has to be verified first.
+///
+/// If the request is admitted only because clients need not log in, `preview` receives why it would be refused otherwise, or
+/// `None` if its credentials would do.
 pub(crate) fn known(
     guard: &dyn Guard,
     right: Right,
     credentials: &Credentials<'_>,
-    is_local: impl FnOnce() -> bool,
+    is_local: impl Fn() -> bool,
+    preview: impl FnOnce(Option<Lockout>),
 ) -> Option<Result<Who, Denied>> {
     let (everywhere, here) = (guard.anybody(false), guard.anybody(true));
     // Where somebody calls from is looked at where it matters.
     let is_here = !everywhere.has(right) && here.has(right) && is_local();
     let anybody = if is_here { here } else { everywhere };
     if anybody.has(right) {
-        // Where nobody has to say who he is, a wrong token of a client does not matter, and no password is verified for it.
+        // Where nobody has to say who he is, a wrong token of a client does not matter, and no password is waited for.
         let known = if credentials.is_empty() { None } else { guard.know(credentials) };
-        return Some(Ok(known.and_then(Result::ok).unwrap_or(Who { account: None, anybody })));
+        let needs_login = match right {
+            // Only operators ask about members, and `muster status` must not list itself.
+            Right::To(_, Thing::Members) => false,
+            _ => {
+                !(anybody.with_logins_required().has(right)
+                    || here.with_logins_required().has(right) && is_local())
+            }
+        };
+        if needs_login {
+            preview(lockout(guard, right, credentials, known.as_ref()));
+        }
+        return Some(Ok(known.and_then(Result::ok).unwrap_or(Who::anonymous(anybody))));
     }
     if credentials.is_empty() {
         return Some(Err(guard.why_not(right)));
@@ -143,7 +169,30 @@ pub(crate) fn known(
     guard.know(credentials).map(|known| allowed(known, right))
 }
 
-/// The same, however long it takes.
+/// Returns why a request would be refused if clients had to log in. Failed logins are reported by the guard itself.
+fn lockout(
+    guard: &dyn Guard,
+    right: Right,
+    credentials: &Credentials<'_>,
+    known: Option<&Result<Who, Denied>>,
+) -> Option<Lockout> {
+    match (known, right) {
+        (None, _) if credentials.is_empty() => Some(Lockout::NoCredentials),
+        (None, _) => {
+            guard.verify_later(credentials);
+            None
+        }
+        (Some(Err(_)), _) => {
+            let token = credentials.token.filter(|token| !token.starts_with(ANONYMOUS_TOKEN_PREFIX));
+            token.map(|_| Lockout::InvalidToken)
+        }
+        (Some(Ok(who)), Right::To(action, Thing::Node)) => who.lockout(action, &Place::own(Thing::Node, "*")),
+        // The handler checks the object that the request names.
+        (Some(Ok(_)), _) => None,
+    }
+}
+
+/// The same as [`known`], however long it takes.
 ///
 /// # Errors
 /// [`Denied`]
@@ -151,9 +200,10 @@ pub(crate) async fn admit(
     guard: &dyn Guard,
     right: Right,
     credentials: Credentials<'_>,
-    is_local: impl FnOnce() -> bool,
+    is_local: impl Fn() -> bool,
+    preview: impl FnOnce(Option<Lockout>),
 ) -> Result<Who, Denied> {
-    match known(guard, right, &credentials, is_local) {
+    match known(guard, right, &credentials, is_local, preview) {
         Some(known) => known,
         None => allowed(guard.verify(credentials).await, right),
     }
@@ -173,15 +223,15 @@ impl Guard for Everybody {
     }
 
     fn know(&self, _: &Credentials<'_>) -> Option<Result<Who, Denied>> {
-        Some(Ok(Who { account: None, anybody: self.anybody(true) }))
+        Some(Ok(Who::anonymous(self.anybody(true))))
     }
 
     fn verify<'a>(&'a self, credentials: Credentials<'a>) -> BoxFuture<'a, Result<Who, Denied>> {
         Box::pin(ready(self.know(&credentials).unwrap_or(Err(Denied::Unknown))))
     }
 
-    fn by_now(&self, account: &Account) -> Option<Arc<Account>> {
-        Some(Arc::new(account.clone()))
+    fn resume(&self, _: &Login, _: IpAddr) -> Result<Who, LoginEnded> {
+        Ok(Who::anonymous(self.anybody(true)))
     }
 
     fn why_not(&self, _: Right) -> Denied {

@@ -3,6 +3,7 @@
 //! It is asked for when something is wrong. So nothing here waits for long, and what does not answer is left out.
 
 use arc_swap::ArcSwap;
+use muster_access::Access;
 use muster_base::member::Member;
 use muster_base::status::NodeStatus;
 use muster_cluster::Subject;
@@ -30,6 +31,8 @@ pub(crate) struct Parts {
     pub(crate) status: Arc<NodeStatus>,
     /// the durable rows
     pub(crate) store: Store,
+    /// Knows which clients fail to authenticate.
+    pub(crate) access: Access,
     /// the file that they are in
     pub(crate) data_file: PathBuf,
     /// the numbers of the registry
@@ -136,6 +139,7 @@ impl Overview {
                 "clients": numbers.clients, "subscriptions": numbers.subscriptions,
             })
         });
+        shown["access"] = self.0.parts.access.status();
         shown["quarantinedPlugins"] = off.map(|info| info.name).collect();
         shown
     }

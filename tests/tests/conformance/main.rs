@@ -8,6 +8,8 @@
 
 mod access;
 mod access_holes;
+mod access_logins;
+mod access_permissions;
 mod access_rights;
 mod beats;
 mod common;

@@ -5,13 +5,20 @@ mod nacos;
 mod own;
 
 use super::{Access, AccessError};
-use muster_core::access::Thing;
+use muster_core::access::{Place, Thing};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{Table, codes};
 use std::sync::Arc;
 
 /// A request to one of these routes.
 type Call<'a> = muster_protocols::http::Call<'a, Access>;
+
+/// All users. Roles, permissions and keys need a permission for this: whoever changes them can grant anything to anybody.
+const ALL_USERS: Place<'static> = Place::own(Thing::Users, "*");
+
+const fn user_place(name: &str) -> Place<'_> {
+    Place::own(Thing::Users, name)
+}
 
 /// Adds all routes.
 pub fn routes(table: &mut Table, access: &Arc<Access>) {

@@ -1,13 +1,14 @@
 //! `/v1/auth` and `/v3/auth`. Source: Nacos `UserController`, `RoleController`, `PermissionController` and those of v3.
 
-use super::{Access, Call};
+use super::{ALL_USERS, Access, Call, user_place};
 use crate::FIRST;
+use crate::monitor::shortened;
 use http::header::{AUTHORIZATION, HeaderValue};
 use http::{HeaderMap, StatusCode};
-use muster_core::access::{ADMINISTRATOR, Action, Permission, Place, Thing};
+use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
 use muster_core::audit::By;
 use muster_core::config::Pattern;
-use muster_protocols::access::Denied;
+use muster_protocols::access::{ANONYMOUS_TOKEN_PREFIX, Denied};
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply::{self, Reply};
 use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, PUT, Routes, Version};
@@ -15,10 +16,14 @@ use muster_protocols::http::{Run, codes, page};
 use muster_protocols::later;
 use serde::Serialize;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 const V1: Family = Family::new(Version::V1, Dialect::Text);
 const V3: Family = Family::new(Version::V3, Dialect::Envelope);
+/// Lifetime in seconds of the token for a failed login. SDKs log in again only when it runs out, so it bounds how long they take
+/// to get a real token once their user exists.
+const ANONYMOUS_TOKEN_SECONDS: u64 = 20;
 
 pub(super) fn routes(table: &mut Routes<'_, Access>) {
     for (family, path) in [(V1, "/v1/auth/login"), (V1, "/v1/auth/users/login"), (V3, "/v3/auth/user/login")]
@@ -92,7 +97,7 @@ async fn login(call: &Call<'_>) -> Outcome {
     let password = call.params.credential("password").unwrap_or_default();
     match call.app.user_of(name, password, from(call)).await {
         Ok(known) => {
-            let (token, life) = call.app.issue(&known).await?;
+            let (token, life) = call.app.issue(&known, from(call)).await?;
             let logged_in = LoggedIn {
                 access_token: &token,
                 token_ttl: life,
@@ -109,10 +114,10 @@ async fn login(call: &Call<'_>) -> Outcome {
         Err(_) if !call.app.asks_clients() => {
             // drawn, and signed by nobody
             let logged_in = LoggedIn {
-                access_token: &crate::files::drawn(),
-                token_ttl: call.app.0.options.token_life.as_secs(),
+                access_token: &format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::drawn()),
+                token_ttl: ANONYMOUS_TOKEN_SECONDS,
                 global_admin: false,
-                username: name,
+                username: shortened(name),
                 anonymous: true,
             };
             logged_in.reply()
@@ -149,7 +154,19 @@ async fn create_first(call: &Call<'_>) -> Outcome {
     if let Err(error) = call.app.create_first(name, password, by).await {
         return if call.app.is_administrated() { taken() } else { Err(error.into()) };
     }
-    let shown = json!({"username": name, "password": password});
+    let mut shown = json!({"username": name, "password": password});
+    // Until now any local user could create these.
+    let users: Vec<_> = call.app.0.known.users().into_values().filter(|known| !known.account.all).collect();
+    let users: Vec<&str> = users.iter().map(|known| &*known.account.name).collect();
+    let keys: Vec<_> = call.app.0.known.keys().into_keys().collect();
+    if !users.is_empty() || !keys.is_empty() {
+        tracing::warn!(
+            ?users,
+            ?keys,
+            "users and keys created before the first administrator stay valid; review them"
+        );
+        shown["existing"] = json!({"users": users, "keys": keys});
+    }
     if call.version == Version::V1 { reply::json(&shown) } else { reply::data(&shown) }
 }
 
@@ -159,6 +176,7 @@ fn password<'c>(call: &'c Call<'_>, name: &'static str) -> Result<&'c str, ApiEr
 
 async fn create_user(call: &Call<'_>) -> Outcome {
     let name = call.params.required("username")?;
+    call.allow(user_place(name.trim()))?;
     if name == FIRST && !call.app.is_administrated() {
         let text = "'nacos' is the first administrator: `muster access first` creates it";
         return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
@@ -168,7 +186,9 @@ async fn create_user(call: &Call<'_>) -> Outcome {
 }
 
 async fn delete_user(call: &Call<'_>) -> Outcome {
-    call.app.delete_user(call.params.required("username")?).await?;
+    let name = call.params.required("username")?;
+    call.allow(user_place(name))?;
+    call.app.delete_user(name).await?;
     data(call, "delete user ok!")
 }
 
@@ -177,7 +197,7 @@ async fn set_password(call: &Call<'_>) -> Outcome {
     let name = call.params.required("username")?;
     let is_own = call.who.account.as_ref().is_some_and(|account| *account.name == *name);
     if !is_own {
-        call.allow_to(Action::Write, Place::own(Thing::Users, name))?;
+        call.allow_to(Action::Write, user_place(name))?;
         // whoever chooses the password of an administrator is one
         let is_administrator = call.app.0.known.user(name).is_some_and(|known| known.account.all);
         if is_administrator && !call.who.is_administrator() {
@@ -191,7 +211,7 @@ async fn set_password(call: &Call<'_>) -> Outcome {
 async fn change_password(call: &Call<'_>) -> Outcome {
     let name = call.who.name().ok_or(Denied::Unknown)?;
     let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
-    if call.app.log_in(name, old, from(call)).await.is_err() {
+    if call.app.user_of(name, old, from(call)).await.is_err() {
         return reply::rest_failed(401, "Old password is invalid");
     }
     call.app.set_password(name, new).await?;
@@ -232,9 +252,23 @@ struct ShownUser {
     password: &'static str,
 }
 
+fn visible_users(call: &Call<'_>) -> impl Iterator<Item = Box<str>> {
+    call.app.0.known.users().into_keys().filter(|name| call.sees(user_place(name)))
+}
+
+/// Returns the roles of the users that the caller may read, each with only those users.
+fn visible_roles(call: &Call<'_>) -> BTreeMap<String, Role> {
+    let mut roles = call.app.0.known.roles();
+    roles.retain(|_, role| {
+        role.users.retain(|name| call.sees(user_place(name)));
+        !role.users.is_empty()
+    });
+    roles
+}
+
 fn users(call: &Call<'_>) -> Outcome {
     let wanted = pattern(call, "username");
-    let all = call.app.0.known.users().into_keys().filter(|name| wanted.matches(name));
+    let all = visible_users(call).filter(|name| wanted.matches(name));
     paged(call, &all.map(|username| ShownUser { username, password: "" }).collect::<Vec<_>>())
 }
 
@@ -246,11 +280,11 @@ fn holding(call: &Call<'_>, parameter: &str, names: impl Iterator<Item = String>
 }
 
 fn search_users(call: &Call<'_>) -> Outcome {
-    holding(call, "username", call.app.0.known.users().into_keys().map(String::from))
+    holding(call, "username", visible_users(call).map(String::from))
 }
 
 fn search_roles(call: &Call<'_>) -> Outcome {
-    holding(call, "role", call.app.0.known.roles().into_keys())
+    holding(call, "role", visible_roles(call).into_keys())
 }
 
 #[derive(Serialize)]
@@ -261,7 +295,7 @@ struct ShownRole {
 
 fn roles(call: &Call<'_>) -> Outcome {
     let (role, user) = (pattern(call, "role"), pattern(call, "username"));
-    let all = call.app.0.known.roles().into_iter().filter(|(name, _)| role.matches(name));
+    let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
         role.users.into_iter().map(move |username| ShownRole { role: name.clone(), username })
     });
@@ -279,6 +313,7 @@ fn is_ordinary(role: &str, done: &str) -> Result<(), ApiError> {
 
 async fn bind(call: &Call<'_>) -> Outcome {
     let (role, user) = (call.params.required("role")?, call.params.required("username")?);
+    call.allow(ALL_USERS)?;
     is_ordinary(role, "create")?;
     call.app.bind(role, user).await?;
     data(call, "add role ok!")
@@ -286,6 +321,7 @@ async fn bind(call: &Call<'_>) -> Outcome {
 
 async fn unbind(call: &Call<'_>) -> Outcome {
     let (role, user) = (call.params.required("role")?, call.params.get("username"));
+    call.allow(ALL_USERS)?;
     is_ordinary(role, "delete")?;
     call.app.unbind(role, user).await?;
     data(call, &format!("delete role of user {} ok!", user.unwrap_or_default()))
@@ -300,6 +336,7 @@ fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {
 
 async fn permit(call: &Call<'_>, is_allowed: bool) -> Outcome {
     let (role, permission) = permission(call)?;
+    call.allow(ALL_USERS)?;
     call.app.permit(&role, permission, is_allowed).await?;
     data(call, if is_allowed { "add permission ok!" } else { "delete permission ok!" })
 }
@@ -320,7 +357,7 @@ fn permissions(call: &Call<'_>) -> Outcome {
         return is_permitted(call);
     }
     let role = pattern(call, "role");
-    let all = call.app.0.known.roles().into_iter().filter(|(name, _)| role.matches(name));
+    let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
         role.permissions.into_iter().map(move |Permission { resource, action }| ShownPermission {
             role: name.clone(),
@@ -334,6 +371,6 @@ fn permissions(call: &Call<'_>) -> Outcome {
 /// Whether a role has a permission already.
 fn is_permitted(call: &Call<'_>) -> Outcome {
     let (role, permission) = permission(call)?;
-    let roles = call.app.0.known.roles();
+    let roles = visible_roles(call);
     reply::data(&roles.get(&role).is_some_and(|role| role.permissions.contains(&permission)))
 }

@@ -1,11 +1,11 @@
 //! `/v3/admin/muster/access` and `/v3/admin/muster/audit`: what Nacos has no words for.
 
-use super::{Access, Call};
+use super::{ALL_USERS, Access, Call, user_place};
 use crate::known::KEY;
 use crate::users::{AccessError, NewKey};
 use http::StatusCode;
 use muster_core::Millis;
-use muster_core::access::{ADMINISTRATOR, Action, Anybody, Permission, Place, Right, Thing};
+use muster_core::access::{ADMINISTRATOR, Action, Grant, Permission, Place, Right, Thing};
 use muster_core::audit::Book;
 use muster_protocols::access::Denied;
 use muster_protocols::http::error::{ApiError, Dialect};
@@ -78,33 +78,29 @@ fn check(call: &Call<'_>) -> Outcome {
             "'{resource}' is no place: write NAMESPACE:GROUP:config/NAME, NAMESPACE:GROUP:naming/NAME, or such as plugins/NAME"
         ))
     })?;
+    call.allow(if name.starts_with(KEY) { ALL_USERS } else { user_place(name) })?;
     let known = &call.app.0.known;
-    let of_key = || {
-        let name = name.strip_prefix(KEY)?;
-        Some(known.keys().get(name)?.account.clone())
+    let Some(account) = known.account(name, call.app.0.clock.date()) else {
+        if name.strip_prefix(KEY).is_some_and(|key| known.keys().contains_key(key)) {
+            return reply::data(&json!({"allowed": false, "why": format!("{name} has expired"), "by": null}));
+        }
+        let text = format!("there is no user {name}; keys are written key:NAME");
+        return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     };
-    let account = known.user(name).map(|known| known.account.clone()).or_else(of_key);
-    let account = account.ok_or_else(|| {
-        ApiError::not_found(
-            codes::RESOURCE_NOT_FOUND,
-            format!("there is no user {name}; keys are written key:NAME"),
-        )
-    })?;
-    let decision = account.rights.deciding(action, &place);
-    let is_open =
-        !call.app.asks_clients() && Anybody { clients: true, administration: false }.may(action, place.thing);
-    let why = match (&decision, account.all, is_open) {
-        (_, true, _) => format!("{name} is an administrator"),
-        (Some(decision), _, _) => format!("{}: {}", decision.of, decision.permission),
-        (None, _, true) => "everybody may: access.clients is \"open\"".into(),
-        (None, _, false) => format!("no permission of {name} names it"),
+    let who = call.app.who(account, None);
+    let grant = who.decide(action, &place);
+    let (why, by) = match grant {
+        Some(Grant::Administrator) => (format!("{name} is an administrator"), None),
+        Some(Grant::Permission(role, permission)) => {
+            (format!("{role}: {permission}"), Some(json!({"role": role, "permission": permission})))
+        }
+        Some(Grant::Everybody) if who.anybody.with_logins_required().may(action, place.thing) => {
+            ("everybody may: there is no administrator yet".into(), None)
+        }
+        Some(Grant::Everybody) => ("everybody may: access.clients is \"open\"".into(), None),
+        None => (format!("no permission of {name} names it"), None),
     };
-    let allowed = account.all || decision.is_some() || is_open;
-    reply::data(&json!({
-        "allowed": allowed,
-        "why": why,
-        "by": decision.map(|decision| json!({"role": &*decision.of, "permission": decision.permission})),
-    }))
+    reply::data(&json!({"allowed": grant.is_some(), "why": why, "by": by}))
 }
 
 /// Makes a user an administrator, or one no more.
@@ -127,6 +123,7 @@ async fn appoint(call: &Call<'_>, is_appointed: bool) -> Outcome {
 }
 
 fn keys(call: &Call<'_>) -> Outcome {
+    call.allow(ALL_USERS)?;
     let keys = call.app.0.known.keys();
     let shown = keys.into_values().map(|known| {
         json!({
@@ -141,6 +138,7 @@ fn keys(call: &Call<'_>) -> Outcome {
 
 /// Answers the key, which is shown this once. `permissions` are separated by commas: `dev:*:*=r,node/*=r`.
 async fn create_key(call: &Call<'_>) -> Outcome {
+    call.allow(ALL_USERS)?;
     let list = call.params.required("permissions")?;
     let permissions = list.split(',').map(str::trim).filter(|one| !one.is_empty()).map(|one| {
         let (resource, action) = one.rsplit_once('=').unwrap_or((one, ""));
@@ -167,6 +165,7 @@ fn may_give(call: &Call<'_>, permission: &Permission) -> Result<(), ApiError> {
 }
 
 async fn delete_key(call: &Call<'_>) -> Outcome {
+    call.allow(ALL_USERS)?;
     call.app.delete_key(call.params.required("name")?).await?;
     Ok(reply::data_ok())
 }

@@ -3,7 +3,7 @@
 use super::{done, form};
 use crate::identity::{self, FILE, password};
 use crate::node_api::Server;
-use crate::{Failure, exit, print_line};
+use crate::{Failure, eprint_line, exit, print_line};
 use http::Method;
 use muster_base::text::unmarked;
 use std::path::{Path, PathBuf};
@@ -81,10 +81,20 @@ impl First {
         let secret = password(&format!("a password for {user}: "))?;
         let fields =
             [("username", user.as_str()), ("password", secret.reveal()), ("bootstrapToken", token.trim())];
-        form(&server, Method::POST, "/v3/auth/user/admin", &fields).await?;
+        let created = form(&server, Method::POST, "/v3/auth/user/admin", &fields).await?;
         server.print(&format!(
             "{user} administers this cluster now; from here on that needs a login: `muster login {user}`"
         ));
+        for (field, kind) in [("users", "user"), ("keys", "key")] {
+            if let Some(names) = created["existing"][field].as_array().filter(|names| !names.is_empty()) {
+                let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+                eprint_line(&format!(
+                    "warning: these {field} were created before there was an administrator, and stay valid: {}. Review them with \
+                     `muster access {kind} list`, and remove those you do not know with `muster access {kind} remove NAME`.",
+                    names.join(", ")
+                ));
+            }
+        }
         Ok(())
     }
 }

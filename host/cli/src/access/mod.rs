@@ -2,6 +2,7 @@
 
 mod audit;
 mod key;
+pub(crate) mod lockouts;
 mod login;
 mod role;
 mod user;

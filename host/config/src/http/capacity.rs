@@ -2,10 +2,10 @@
 
 use super::{Call, Centre};
 use ::http::StatusCode;
+use muster_core::access::{Place, Thing};
 use muster_core::config::{Quota, Scope, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
-use muster_protocols::access::Denied;
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{Family, GET, Gate, Outcome, POST, Routes, Run, Version};
@@ -42,7 +42,8 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
 fn asked<'c>(call: &'c Call<'_>) -> Result<(Scope, &'static str, &'c str), ApiError> {
     let (scope, word, name) = named(call)?;
     let namespace = if let Scope::Namespace(namespace) = &scope { namespace } else { PUBLIC };
-    if call.who.sees_namespace(namespace) { Ok((scope, word, name)) } else { Err(Denied::Forbidden.into()) }
+    call.allow(Place::own(Thing::Namespaces, namespace))?;
+    Ok((scope, word, name))
 }
 
 fn named<'c>(call: &'c Call<'_>) -> Result<(Scope, &'static str, &'c str), ApiError> {
@@ -98,6 +99,9 @@ fn get(call: &Call<'_>) -> Outcome {
 async fn set(call: &Call<'_>) -> Outcome {
     super::ask::guards(call)?.refuse_rest("a change of quota")?;
     let (scope, word, name) = asked(call)?;
+    if scope == Scope::Cluster {
+        call.allow(Place::own(Thing::Namespaces, "*"))?;
+    }
     let (before, _) = call.app.configs.index().quota(&scope);
     let given = |name: &str| call.params.number::<u64>(name);
     let (quota, max_size) = (given("quota")?, given("maxSize")?);

@@ -70,7 +70,7 @@ pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
     let text = if text.contains(WORD) { text } else { &*decoded };
     // Nothing is said of what the client may not read: to him it never changes.
     let (allowed, others): (Vec<_>, Vec<_>) =
-        parse(text)?.into_iter().partition(|(_, watched)| call.sees(&watched.key));
+        parse(text)?.into_iter().partition(|(_, watched)| call.allow(&watched.key).is_ok());
     if let (true, Some((_, first))) = (allowed.is_empty(), others.first()) {
         call.allow(&first.key)?;
     }
@@ -90,7 +90,13 @@ pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
     }
     let hold = Duration::from_millis(patience).saturating_sub(EARLIER).clamp(LEAST, LONGEST);
     let index = index.clone();
-    Ok(Box::pin(async move { answer(&changed(&lines, &index.wait(asker, watched, hold).await)) }))
+    let may_receive = call.notification_check();
+    Ok(Box::pin(async move {
+        let mut outdated = index.wait(asker, watched, hold).await;
+        // The login may have ended meanwhile. A client with a new one gets the change from its next poll.
+        outdated.retain(|at| lines.get(*at).is_some_and(|line| may_receive(&(&line.key).into())));
+        answer(&changed(&lines, &outdated))
+    }))
 }
 
 /// The lines that are out of date, encoded as a form is (C-061); nothing when there are none.

@@ -4,6 +4,7 @@
 use super::Call;
 use super::{Centre, ask};
 use ::http::{HeaderName, StatusCode};
+use muster_core::access::{Place, Thing};
 use muster_core::config::{Namespace, NamespaceAct, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
@@ -89,6 +90,11 @@ fn id<'c>(call: &'c Call<'_>) -> &'c str {
     call.params.get_any(&["namespaceId", "customNamespaceId", "namespace"]).unwrap_or_default()
 }
 
+/// Checks that the caller may change the namespace `id`.
+fn authorize(call: &Call<'_>, id: &str) -> Result<(), ApiError> {
+    call.allow(Place::own(Thing::Namespaces, canonical_namespace(id)))
+}
+
 /// Whether it was declared, or there is anything in it.
 pub(super) fn is_used(call: &Call<'_>, id: &str) -> bool {
     id == PUBLIC
@@ -164,6 +170,7 @@ fn uuid() -> String {
 
 async fn declare(call: &Call<'_>) -> Result<(), ApiError> {
     let (id, new) = (new_id(call)?, said(call)?);
+    authorize(call, &id)?;
     if call.app.configs.namespace(id.clone(), NamespaceAct::Create(new)).await? {
         let text = format!("namespaceId [{id}] already exist.");
         return Err(ApiError::refused(codes::NAMESPACE_ALREADY_EXIST, text));
@@ -177,6 +184,7 @@ async fn create(call: &Call<'_>) -> Outcome {
 }
 
 async fn update(call: &Call<'_>) -> Outcome {
+    authorize(call, id(call))?;
     call.app.configs.namespace(id(call).to_owned(), NamespaceAct::Update(said(call)?)).await?;
     reply::data(&true)
 }
@@ -185,6 +193,7 @@ async fn update(call: &Call<'_>) -> Outcome {
 async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     ask::guards(call)?.refuse_rest("the deletion of a namespace")?;
     let id = id(call);
+    authorize(call, id)?;
     let configs = call.app.configs.index().counts().get(id).copied().unwrap_or_default();
     let has_services = (call.app.used)().contains(id);
     if (configs > 0 || has_services) && !call.params.get("force").is_some_and(is_true) {
@@ -237,6 +246,7 @@ async fn v1_create(call: &Call<'_>) -> Outcome {
 }
 
 async fn v1_update(call: &Call<'_>) -> Outcome {
+    authorize(call, id(call))?;
     let new = match said(call) {
         Ok(new) => new,
         Err(error) => return v1_done(Err(error)),

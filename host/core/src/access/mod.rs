@@ -2,14 +2,21 @@
 //! added that nobody thought of; and a handler asks about the very service or configuration that it is about to read or write.
 
 mod act;
+mod lockout;
+mod login;
 mod permission;
+mod place;
 mod record;
+mod resource;
 mod who;
 
 pub use act::Act;
-pub use permission::{Actions, Decision, NoPermission, Permission, Place, Rights};
+pub use lockout::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission};
+pub use login::{Credential, Login, LoginEnded};
+pub use permission::{Actions, NoPermission, Permission, Rights};
+pub use place::Place;
 pub use record::{ADMINISTRATOR, AccessKey, AccessRow, Hidden, MachineKey, Policy, Role, User};
-pub use who::{Account, Anybody, Who};
+pub use who::{Account, Anybody, Grant, Who};
 
 use std::fmt;
 

@@ -1,81 +1,12 @@
 //! What somebody may do where. Source: Nacos `PermissionInfo`, `AbstractCheckedRoleService`.
 
+use super::place::{CONFIG, NAMING, Place};
+use super::resource::Resource;
 use super::{Action, Thing};
-use crate::config::{ConfigKey, Pattern, canonical_namespace};
-use crate::ids::{PUBLIC, ServiceKey};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
-
-/// What a request reads or writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place<'a> {
-    /// what it is
-    pub thing: Thing,
-    /// blank of what is in no namespace
-    pub namespace: &'a str,
-    /// blank of what is in no group
-    pub group: &'a str,
-    /// its name; `*` for all of them
-    pub name: &'a str,
-}
-
-impl<'a> From<&'a ServiceKey> for Place<'a> {
-    fn from(key: &'a ServiceKey) -> Self {
-        Self { thing: Thing::Services, namespace: key.namespace(), group: key.group(), name: key.name() }
-    }
-}
-
-impl<'a> From<&'a ConfigKey> for Place<'a> {
-    fn from(key: &'a ConfigKey) -> Self {
-        Self { thing: Thing::Configs, namespace: key.namespace(), group: key.group(), name: key.data_id() }
-    }
-}
-
-impl<'a> Place<'a> {
-    /// Something that is in no namespace.
-    pub const fn own(thing: Thing, name: &'a str) -> Self {
-        Self { thing, namespace: "", group: "", name }
-    }
-
-    /// All services, or all configurations, of a namespace.
-    pub const fn all_in(thing: Thing, namespace: &'a str) -> Self {
-        Self { thing, namespace, group: "*", name: "*" }
-    }
-
-    /// The place that a person names as permissions do; none for another text.
-    pub fn parse(text: &'a str) -> Option<Self> {
-        let of_word = |word: &str| Thing::ALL.into_iter().find(|thing| thing.word() == word);
-        let Some((namespace, rest)) = text.split_once(':') else {
-            let (word, name) = text.split_once('/').unwrap_or((text, "*"));
-            return of_word(word)
-                .filter(|thing| !thing.is_in_namespaces())
-                .map(|thing| Self::own(thing, name));
-        };
-        let (place, name) = rest.split_once('/')?;
-        let (group, word) = place.rsplit_once(':')?;
-        let thing = match word {
-            NAMING => Thing::Services,
-            CONFIG => Thing::Configs,
-            _ => return None,
-        };
-        Some(Self { thing, namespace: canonical_namespace(namespace), group, name })
-    }
-
-    /// As permissions name it. Source: Nacos `joinResource`.
-    fn joined(&self) -> String {
-        let Self { thing, namespace, group, name } = self;
-        match thing {
-            Thing::Services => [namespace, ":", group, ":", NAMING, "/", name].concat(),
-            Thing::Configs => [namespace, ":", group, ":", CONFIG, "/", name].concat(),
-            other => [other.word(), "/", name].concat(),
-        }
-    }
-}
-
-const NAMING: &str = "naming";
-const CONFIG: &str = "config";
 
 /// What may be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -173,6 +104,14 @@ impl Permission {
         if is_known { Ok(permission) } else { Err(NoPermission::Resource(resource.to_owned())) }
     }
 
+    /// Checks that a permission about to be granted matches some object. Stored ones that do not can still be revoked.
+    ///
+    /// # Errors
+    /// [`NoPermission::Resource`]
+    pub fn check_grantable(&self) -> Result<(), NoPermission> {
+        Resource::parse(&self.resource).map(drop).ok_or_else(|| NoPermission::Resource(self.resource.clone()))
+    }
+
     /// What it is about, where that is in no namespace.
     fn own(&self) -> Option<Thing> {
         let (word, _) = self.resource.split_once('/').filter(|(word, _)| !word.contains([':', '*']))?;
@@ -196,85 +135,52 @@ fn is_of_namespaces(text: &str) -> bool {
 struct Rule {
     of: Arc<str>,
     permission: Permission,
-    /// what it is about, where that is in no namespace: a bare `*` of Nacos never leads there
-    own: Option<Thing>,
-    pattern: Pattern,
-}
-
-impl Rule {
-    fn new(of: &Arc<str>, permission: &Permission) -> Self {
-        let text = &permission.resource;
-        // as consoles of 2.x write the default namespace (A-027)
-        let text = if text.starts_with(':') { format!("{PUBLIC}{text}") } else { text.clone() };
-        let (own, pattern) = (permission.own(), Pattern::wild(&text));
-        Self { of: of.clone(), permission: permission.clone(), own, pattern }
-    }
-
-    fn concerns(&self, action: Action, thing: Thing) -> bool {
-        let own = if thing.is_in_namespaces() { None } else { Some(thing) };
-        self.permission.action.has(action) && self.own == own
-    }
+    resource: Resource,
 }
 
 /// Everything that somebody may do.
 #[derive(Clone, Debug, Default)]
 pub struct Rights(Vec<Rule>);
 
-/// What decided that somebody may.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
-    /// whose permission it is: a role, or the key itself
-    pub of: Arc<str>,
-    /// the permission
-    pub permission: Permission,
-}
-
 impl Rights {
     /// Those that `of` has.
     #[must_use]
     pub fn and<'p>(mut self, of: &str, permissions: impl IntoIterator<Item = &'p Permission>) -> Self {
-        let of = of.into();
-        self.0.extend(permissions.into_iter().map(|permission| Rule::new(&of, permission)));
+        let of: Arc<str> = of.into();
+        self.0.extend(permissions.into_iter().filter_map(|permission| {
+            let resource = Resource::parse(&permission.resource)?;
+            Some(Rule { of: of.clone(), permission: permission.clone(), resource })
+        }));
         self
     }
 
-    /// The first permission that allows it.
-    pub fn deciding(&self, action: Action, place: &Place<'_>) -> Option<Decision> {
-        let rule = self.find(action, place)?;
-        Some(Decision { of: rule.of.clone(), permission: rule.permission.clone() })
-    }
-
-    fn find(&self, action: Action, place: &Place<'_>) -> Option<&Rule> {
-        let mut concerned = self.0.iter().filter(|rule| rule.concerns(action, place.thing)).peekable();
-        concerned.peek()?;
-        let joined = place.joined();
-        concerned.find(|rule| rule.pattern.matches(&joined))
+    /// Returns the first permission that allows the access, and the role or key that has it.
+    ///
+    /// Any permission on a namespace or on something in it allows seeing that the namespace exists.
+    pub fn deciding(&self, action: Action, place: &Place<'_>) -> Option<(&str, &Permission)> {
+        let allows = |rule: &&Rule| match (action, place.thing) {
+            (Action::Read, Thing::Namespaces) => rule.resource.reaches(place.name),
+            _ => rule.permission.action.has(action) && rule.resource.matches(place),
+        };
+        self.0.iter().find(allows).map(|rule| (&*rule.of, &rule.permission))
     }
 
     /// Whether there is a permission for it.
     pub fn allow(&self, action: Action, place: &Place<'_>) -> bool {
-        self.find(action, place).is_some()
-    }
-
-    /// Whether there may be something in that namespace that they are about.
-    pub fn reach(&self, namespace: &str) -> bool {
-        let in_there = |rule: &Rule| {
-            let text = rule.permission.resource.split(':').next().unwrap_or_default();
-            let text = if text.is_empty() { PUBLIC } else { text };
-            rule.own.is_none() && Pattern::wild(text).matches(namespace)
-        };
-        self.0.iter().any(in_there)
+        self.deciding(action, place).is_some()
     }
 
     /// Whether there may be places where it is allowed.
     pub fn concern(&self, action: Action, thing: Thing) -> bool {
-        self.0.iter().any(|rule| rule.concerns(action, thing))
+        self.0.iter().any(|rule| rule.permission.action.has(action) && rule.resource.covers(thing))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::ConfigKey;
+    use crate::ids::{PUBLIC, ServiceKey};
 
     fn rights(permissions: &[(&str, &str)]) -> Rights {
         let permissions: Vec<_> =
@@ -366,7 +272,7 @@ mod tests {
     fn the_permission_that_decides_is_named() {
         let rights = rights(&[("dev:*:config/*", "r"), ("dev:*:*", "rw")]);
         let key = config("dev", "G", "a");
-        let decision = rights.deciding(Action::Write, &(&key).into()).unwrap();
-        assert_eq!((&*decision.of, decision.permission.to_string()), ("readers", "dev:*:* rw".into()));
+        let (role, permission) = rights.deciding(Action::Write, &(&key).into()).unwrap();
+        assert_eq!((role, permission.to_string()), ("readers", "dev:*:* rw".into()));
     }
 }

@@ -1,6 +1,7 @@
 //! Who asks, and what he may do at this moment.
 
-use super::{Action, Decision, Place, Right, Rights, Thing};
+use super::lockout::{Lockout, MissingPermission};
+use super::{Action, Login, Permission, Place, Right, Rights, Thing};
 use std::sync::Arc;
 
 /// What everybody may, whoever he is.
@@ -23,6 +24,12 @@ impl Anybody {
             }
             Thing::Plugins | Thing::Users | Thing::Backups | Thing::Audit => self.administration,
         }
+    }
+
+    /// Returns what everybody may do once clients have to log in.
+    #[must_use]
+    pub const fn with_logins_required(self) -> Self {
+        Self { clients: false, ..self }
     }
 
     /// Whether everybody may ask what needs this.
@@ -53,9 +60,48 @@ pub struct Who {
     pub account: Option<Arc<Account>>,
     /// what he may as everybody does
     pub anybody: Anybody,
+    /// The login behind `account`. A request signed by the command line has none.
+    pub login: Option<Arc<Login>>,
+}
+
+/// Why an access is allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grant<'a> {
+    /// The caller is an administrator.
+    Administrator,
+    /// The named role or key has this permission.
+    Permission(&'a str, &'a Permission),
+    /// No login is required for it.
+    Everybody,
 }
 
 impl Who {
+    /// Returns a caller that is not authenticated.
+    pub const fn anonymous(anybody: Anybody) -> Self {
+        Self { account: None, anybody, login: None }
+    }
+
+    /// Decides an access: the one decision behind requests, lists, pushes and `muster access check`.
+    pub fn decide(&self, action: Action, place: &Place<'_>) -> Option<Grant<'_>> {
+        let personal = self.account.as_ref().and_then(|account| {
+            if account.all {
+                return Some(Grant::Administrator);
+            }
+            account.rights.deciding(action, place).map(|(of, permission)| Grant::Permission(of, permission))
+        });
+        personal.or_else(|| self.anybody.may(action, place.thing).then_some(Grant::Everybody))
+    }
+
+    /// Returns the permission that an authenticated caller would lack for this access if clients had to log in.
+    pub fn lockout(&self, action: Action, place: &Place<'_>) -> Option<Lockout> {
+        let account = self.account.as_ref().filter(|_| self.anybody.clients)?;
+        let is_lost = self.decide(action, place) == Some(Grant::Everybody)
+            && !self.anybody.with_logins_required().may(action, place.thing);
+        is_lost.then(|| {
+            Lockout::Forbidden(Box::new(MissingPermission::new(account.name.clone(), action, place)))
+        })
+    }
+
     /// His name; none of nobody in particular.
     pub fn name(&self) -> Option<&str> {
         self.account.as_ref().map(|account| &*account.name)
@@ -73,8 +119,7 @@ impl Who {
 
     /// Whether he may do it there.
     pub fn may(&self, action: Action, place: &Place<'_>) -> bool {
-        self.may_anywhere(action, place.thing)
-            || self.account.as_ref().is_some_and(|account| account.rights.allow(action, place))
+        self.decide(action, place).is_some()
     }
 
     /// Whether he may ask what needs this, about some place at least. Lists of namespaces hold what he may see, and are for
@@ -89,33 +134,26 @@ impl Who {
         }
     }
 
-    /// The permission by which he may do it there; none where he needs none, or may not.
-    pub fn deciding(&self, action: Action, place: &Place<'_>) -> Option<Decision> {
-        self.account.as_ref()?.rights.deciding(action, place)
-    }
-
     /// Whether he sees that there is such a namespace: he may read or write something in there.
     pub fn sees_namespace(&self, id: &str) -> bool {
-        self.may_anywhere(Action::Read, Thing::Namespaces)
-            || self.account.as_ref().is_some_and(|account| account.rights.reach(id))
+        self.may(Action::Read, &Place::own(Thing::Namespaces, id))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Permission;
     use super::*;
 
     fn reader() -> Who {
         let permission = Permission::new("dev:*:*", "r").unwrap();
         let rights = Rights::default().and("readers", [&permission]);
         let account = Account { name: "dana".into(), all: false, rights };
-        Who { account: Some(Arc::new(account)), anybody: Anybody::default() }
+        Who { account: Some(Arc::new(account)), ..Who::default() }
     }
 
     #[test]
     fn what_clients_do_is_open_until_a_login_is_wanted() {
-        let open = Who { account: None, anybody: Anybody { clients: true, administration: false } };
+        let open = Who::anonymous(Anybody { clients: true, administration: false });
         let closed = Who::default();
         for (action, thing, is_of_clients) in [
             (Action::Write, Thing::Services, true),

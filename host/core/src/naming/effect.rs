@@ -1,5 +1,6 @@
 //! Everything the shell may be asked to do.
 
+use crate::access::Login;
 use crate::audit::Altered;
 use crate::cluster::{Message, NodeId};
 use crate::ids::{ClientId, ServiceKey};
@@ -31,6 +32,8 @@ pub struct Subscription {
     pub agent: ArcStr,
     /// application name
     pub app: ArcStr,
+    /// The login that a UDP subscriber last polled with. A connection keeps its own.
+    pub login: Option<Arc<Login>>,
 }
 
 /// A target of active checks; stays valid while its instance is registered.

@@ -114,6 +114,7 @@ impl Node {
     fn subscribe(&mut self, clusters: &str) {
         let subscription = Subscription {
             client: ClientId::address("10.9.9.9", 5000, true),
+            login: None,
             service: web(),
             ip: "10.9.9.9".into(),
             port: 5000,

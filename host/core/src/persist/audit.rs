@@ -1,18 +1,20 @@
 //! The record of changes, as it is written, and what it says of the rows.
 
 use super::{Change, Command, Reply, Row, RowKey, Rows, apply, put, remove};
-use crate::access::{AccessKey, AccessRow};
+use crate::access::{AccessKey, AccessRow, MachineKey, Role};
 use crate::audit::{Altered, Book, Ends, Entry, Field, LONGEST};
 use crate::config::Config;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Entries that are kept of each record; the oldest go.
 const KEPT: u64 = 50_000;
 /// Rows that one entry tells of, and fields of each.
 const MOST_ROWS: usize = 20;
 const MOST_FIELDS: usize = 20;
+/// Maximum length in bytes of the permissions, users or roles that one field lists as added or removed.
+const MAX_LIST_DIFF_BYTES: usize = 16 * 1024;
 /// Fields whose values nobody is to read here: a checker's settings may hold a password.
 const SECRET: [&str; 6] = ["password", "digest", "epoch", "settings", "tokens", "secret"];
 /// What stands for them.
@@ -98,6 +100,8 @@ pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<Altered>, u
     for (what, Change { key, row }) in named().take(MOST_ROWS) {
         let before = rows.get(key)?;
         let fields = different(&fields(before.as_ref()), &fields(row.as_ref()));
+        let fields =
+            fields.into_iter().flat_map(|field| itemized(field, before.as_ref(), row.as_ref())).collect();
         altered.push(Altered { what: what.into(), was: before.is_some(), is: row.is_some(), fields });
     }
     Ok((altered, u32::try_from(named().count().saturating_sub(MOST_ROWS)).unwrap_or(u32::MAX)))
@@ -202,6 +206,48 @@ fn different(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>
         after: shown(name, after.get(name)),
     };
     changed.take(MOST_FIELDS).map(field).collect()
+}
+
+/// Returns the items of the list `name` of a user, role or key.
+fn access_list(row: Option<&Row>, name: &str) -> BTreeSet<String> {
+    let Some(Row::Access(row)) = row else { return BTreeSet::new() };
+    match (&**row, name) {
+        (AccessRow::User(user), "roles") => user.roles.clone(),
+        (AccessRow::Role(role), "users") => role.users.clone(),
+        (
+            AccessRow::Role(Role { permissions, .. }) | AccessRow::Key(MachineKey { permissions, .. }),
+            "permissions",
+        ) => permissions.iter().map(ToString::to_string).collect(),
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Replaces a truncated list of permissions, users or roles by the fields `NAME.added` and `NAME.removed`.
+fn itemized(field: Field, before: Option<&Row>, after: Option<&Row>) -> Vec<Field> {
+    let is_truncated = [&field.before, &field.after].iter().any(|value| value.chars().count() >= LONGEST);
+    let (before, after) = (access_list(before, &field.name), access_list(after, &field.name));
+    if !is_truncated || before == after {
+        return vec![field];
+    }
+    let changes = [("added", after.difference(&before)), ("removed", before.difference(&after))];
+    let fields = changes.into_iter().map(|(change, items)| Field {
+        name: format!("{}.{change}", field.name).into(),
+        before: "".into(),
+        after: join_bounded(items).into(),
+    });
+    fields.filter(|field| !field.after.is_empty()).collect()
+}
+
+/// Joins whole items up to [`MAX_LIST_DIFF_BYTES`], and counts the rest.
+fn join_bounded<'a>(mut items: impl Iterator<Item = &'a String>) -> String {
+    let mut text = String::new();
+    while let Some(item) = items.next() {
+        if text.len() + item.len() > MAX_LIST_DIFF_BYTES {
+            return format!("{text} and {} more", items.count() + 1);
+        }
+        text.extend([if text.is_empty() { "" } else { ", " }, item]);
+    }
+    text
 }
 
 #[cfg(test)]

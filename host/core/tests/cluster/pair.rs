@@ -372,6 +372,7 @@ fn n337_n338_persistent_instances_and_subscriptions_do_not_travel() {
     pair.step(0, |naming, now| naming.committed(now, Change { key, row: Some(Row::Instance(instance)) }));
     let subscription = Subscription {
         client: ClientId::Connection("1_10.0.1.1_9000".into()),
+        login: None,
         service: orders(),
         ip: "10.0.1.1".into(),
         port: 0,

@@ -4,16 +4,16 @@
 //! else. A slow receiver costs memory per subject, never per change.
 
 mod outbox;
+mod session;
 
 pub(super) use outbox::{Message, Outgoing, Sent};
 pub use outbox::{Place, Question};
 
-use crate::access::Guard;
-use arc_swap::ArcSwapOption;
 use arcstr::ArcStr;
 use muster_core::Millis;
-use muster_core::access::{self, Account, Action, Who};
+use muster_core::access::{self, Lockout};
 use outbox::Outbox;
+use session::Session;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -70,18 +70,6 @@ pub(super) fn word(text: &str) -> ArcStr {
     text[..end].into()
 }
 
-/// Somebody who has shown who he is.
-struct Asker {
-    account: Arc<Account>,
-    guard: Arc<dyn Guard>,
-}
-
-impl std::fmt::Debug for Asker {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Asker").field("name", &self.account.name).finish_non_exhaustive()
-    }
-}
-
 /// One transport.
 #[derive(Debug)]
 pub struct Connection {
@@ -103,8 +91,8 @@ pub struct Connection {
     detecting: AtomicBool,
     untaken: AtomicU32,
     outbox: Mutex<Outbox>,
-    /// who asked last, where he had to say it
-    asker: ArcSwapOption<Asker>,
+    /// The login of its latest authenticated request.
+    pub(super) session: Session,
     /// ends the transport
     pub close: CancellationToken,
 }
@@ -126,7 +114,7 @@ impl Connection {
             active: AtomicU64::new(now.0),
             detecting: AtomicBool::new(false),
             outbox: Mutex::default(),
-            asker: ArcSwapOption::empty(),
+            session: Session::new(ip),
             close: CancellationToken::new(),
         }
     }
@@ -186,22 +174,21 @@ impl Connection {
         now.since(self.last_active())
     }
 
-    /// Notes who asks.
-    pub(super) fn asked_by(&self, account: &Arc<Account>, guard: &Arc<dyn Guard>) {
-        if self.asker.load().as_ref().is_none_or(|asker| !Arc::ptr_eq(&asker.account, account)) {
-            self.asker.store(Some(Arc::new(Asker { account: account.clone(), guard: guard.clone() })));
+    /// Records why the client would be refused if logins were required; `None` if its credentials would do.
+    pub(super) fn preview_lockout(&self, lockout: Option<Lockout>) {
+        if self.session.set_lockout(lockout) {
+            self.report_lockout();
         }
     }
 
-    /// Whether it may still be told of what is there: a right that let it subscribe may have been taken back since.
+    /// Keeps the client listed while it is connected, even if it sends no further request.
+    pub(super) fn report_lockout(&self) {
+        self.session.report_lockout(self.setup().map_or("", |setup| &setup.agent));
+    }
+
+    /// Whether it may still be told of what is there: its login may have ended, or its permission been revoked.
     pub fn may_hear_of<'p>(&self, place: impl Into<access::Place<'p>>) -> bool {
-        let asker = self.asker.load();
-        let Some(asker) = &*asker else { return true };
-        let anybody = asker.guard.anybody(false);
-        anybody.clients || {
-            let account = asker.guard.by_now(&asker.account);
-            account.is_some() && Who { account, anybody }.may(Action::Read, &place.into())
-        }
+        self.session.may_receive(&place.into())
     }
 
     fn outbox(&self) -> MutexGuard<'_, Outbox> {
@@ -233,8 +220,19 @@ impl Connection {
     }
 
     /// The next thing to send; remembers whom to wake when there is none. None after a close.
-    pub(super) fn next(&self, now: impl FnOnce() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
-        self.outbox().next(now, waker)
+    pub(super) fn next(&self, now: impl Fn() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
+        let mut outbox = self.outbox();
+        loop {
+            match outbox.next(&now, waker) {
+                // Queued before the login ended, or a retry.
+                Some(Some(Outgoing::Asked(id, question)))
+                    if question.needs_login() && self.session.withholds() =>
+                {
+                    outbox.acknowledged(id);
+                }
+                next => return next,
+            }
+        }
     }
 
     /// Lets the next silence be asked about again.

@@ -38,6 +38,14 @@ impl Server {
                 for sent in connection.overdue(now, ANSWER_PATIENCE) {
                     sent.question.not_taken(&connection).await;
                 }
+                connection.report_lockout();
+                if connection.session.start_reconnect() {
+                    tracing::info!(
+                        connection = &*connection.id,
+                        "client missed a push after its login ended; asking it to reconnect"
+                    );
+                    self.reload_client(&connection.id, None);
+                }
                 // Its listeners would hear nothing here, and not every SDK leaves after an error.
                 let is_unserved = !is_loaded && connection.is_config_client();
                 let unserved = is_unserved.then_some("the durable data of this node are not loaded");
@@ -73,6 +81,10 @@ impl std::fmt::Debug for Detection {
 }
 
 impl Question for Detection {
+    fn needs_login(&self) -> bool {
+        false
+    }
+
     fn framed(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
         (asked("ClientDetectionRequest", "internal", id, &Empty {}), Bytes::new())
     }

@@ -45,6 +45,10 @@ struct ResetBody<'a> {
 }
 
 impl Question for Reset {
+    fn needs_login(&self) -> bool {
+        false
+    }
+
     fn framed(&self, id: u64, to: &Connection) -> (Bytes, Bytes) {
         let (server_ip, server_port) = self.0.as_ref().map(|to| (&*to.ip, &*to.port)).unzip();
         let body = ResetBody { server_ip, server_port, connection_id: &to.id };

@@ -7,7 +7,7 @@ use super::messages::{Empty, Failure, Reply, codes};
 use super::payload::Payload;
 use super::refusal::Refusal;
 use super::table::{Ended, Outcome, Row, Table};
-use crate::access::{Credentials, Denied, Guard, admit, is_free};
+use crate::access::{Credentials, Denied, Guard, admit};
 use crate::pace;
 use muster_base::status::Status;
 use muster_core::access::{Right, Who};
@@ -114,11 +114,11 @@ async fn checked_and_handled(
         return Err(refusal);
     }
     pace::take(&row.paces, || connection.remote.ip())?;
-    let who = who(&**guard, row.right, connection, request).await;
+    let who = who(guard, row.right, connection, request).await;
     // Users and keys are durable data: until they are loaded, a caller who is not recognised may well exist.
     let who = who.map_err(|denied| not_loaded(server, connection).unwrap_or_else(|| denied.into()))?;
-    if let Some(account) = &who.account {
-        connection.asked_by(account, guard);
+    if let Some(login) = &who.login {
+        connection.session.log_in(login);
     }
     row.run(connection, request, who).await
 }
@@ -135,21 +135,21 @@ fn not_loaded(server: &Server, connection: &Connection) -> Option<Refusal> {
 
 /// Who asks: each request says it anew. Source: Nacos `GrpcIdentityContextBuilder`.
 async fn who(
-    guard: &dyn Guard,
+    guard: &Arc<dyn Guard>,
     right: Right,
     connection: &Connection,
     request: &Payload,
 ) -> Result<Who, Denied> {
-    let anybody = guard.anybody(false);
-    if is_free(anybody, right) {
-        return Ok(Who { account: None, anybody });
+    if right == Right::Open {
+        return Ok(Who::anonymous(guard.anybody(false)));
     }
+    connection.session.attach(guard);
     let header = |name| request.header(name).filter(|value| !value.trim().is_empty());
     let bearer = || header("Authorization")?.strip_prefix("Bearer ");
     let token = bearer().or_else(|| header("accessToken")).map(str::trim);
     let login = if token.is_none() { header("username").zip(header("password")) } else { None };
     let credentials = Credentials { token, login, signature: None, from: connection.remote.ip() };
-    admit(guard, right, credentials, || false).await
+    admit(&**guard, right, credentials, || false, |lockout| connection.preview_lockout(lockout)).await
 }
 
 fn starting() -> Failure {

@@ -18,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Pause after an accept that failed, such as for want of file descriptors, and after a step that was not taken.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Time for an SDK that was asked to reconnect to register again. Source: Nacos redoes registrations every 3 s.
+const RECONNECT_GRACE: Duration = Duration::from_secs(15);
 
 impl Server {
     pub(super) async fn accept(
@@ -56,7 +58,7 @@ impl Server {
                 () = server.transport(stream, &connection, &streams) => {}
                 _ = stop.run_until_cancelled(connection.close.cancelled()) => {}
             }
-            server.end(&connection, stop.is_cancelled()).await;
+            server.end(&connection, &stop).await;
             Ok(())
         });
     }
@@ -89,10 +91,14 @@ impl Server {
     }
 
     /// A transport has ended: its client goes at once.
-    async fn end(&self, connection: &Arc<Connection>, stopping: bool) {
+    async fn end(&self, connection: &Arc<Connection>, stop: &CancellationToken) {
         connection.close.cancel();
         connection.shut();
         self.connections.remove(connection);
-        self.goes(connection, stopping).await;
+        if connection.session.is_reconnecting() {
+            // The instances stay listed until the SDK has registered them on its new connection.
+            stop.run_until_cancelled(tokio::time::sleep(RECONNECT_GRACE)).await;
+        }
+        self.goes(connection, stop.is_cancelled()).await;
     }
 }

@@ -51,7 +51,11 @@ impl<S> Ask<'_, S> {
             Right::To(action, _) => action,
             Right::Open | Right::SignedIn => Action::Read,
         };
-        if self.who.may(action, &place.into()) { Ok(()) } else { Err(Denied::Forbidden.into()) }
+        let place = place.into();
+        if let Some(lockout) = self.who.lockout(action, &place) {
+            self.connection.preview_lockout(Some(lockout));
+        }
+        if self.who.may(action, &place) { Ok(()) } else { Err(Denied::Forbidden.into()) }
     }
 
     /// Success, with whatever else it says.

@@ -1,9 +1,11 @@
 //! One request as a handler sees it.
 
+use super::credentials::{Presented, is_local};
 use super::error::ApiError;
 use super::params::{Params, Spelling};
+use super::recorder::Recorder;
 use super::router::{Router, Version};
-use crate::access::Denied;
+use crate::access::{self, Denied};
 use bytes::Bytes;
 use http::header::{AsHeaderName, HeaderMap, HeaderName, USER_AGENT};
 use http::request::Parts;
@@ -11,6 +13,7 @@ use muster_core::access::{Action, Place, Right, Who};
 use muster_core::targets::Targets;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Deref;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 // Names that are asked for with every request: as text each would be parsed every time.
@@ -20,6 +23,8 @@ const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// One request, read whole.
 pub struct Asked<'a> {
+    /// Authenticates and authorizes callers.
+    pub(super) guard: &'a Arc<dyn Recorder>,
     /// whose word on the address of a client is taken
     pub proxies: &'a Targets,
     /// the routes, with how requests to them went
@@ -90,7 +95,35 @@ impl Asked<'_> {
     /// # Errors
     /// As [`Asked::allow`].
     pub fn allow_to<'p>(&self, action: Action, place: impl Into<Place<'p>>) -> Result<(), ApiError> {
-        if self.who.may(action, &place.into()) { Ok(()) } else { Err(Denied::Forbidden.into()) }
+        let place = place.into();
+        if let Some(lockout) = self.who.lockout(action, &place) {
+            self.guard.report_lockout(self.client_ip(), self.agent(), &lockout);
+        }
+        if self.who.may(action, &place) { Ok(()) } else { Err(Denied::Forbidden.into()) }
+    }
+
+    /// Authenticates the caller of an open route, for a variant of the request that needs `right`.
+    ///
+    /// # Errors
+    /// 403 if the caller lacks the right.
+    pub async fn require(&self, right: Right) -> Result<(), ApiError> {
+        let presented = Presented::of(&self.head.headers);
+        let credentials = presented.credentials((self.head, &self.params, self.body), || self.client_ip());
+        let preview = |lockout: Option<_>| {
+            lockout.inspect(|lockout| self.guard.report_lockout(self.client_ip(), self.agent(), lockout));
+        };
+        access::admit(&**self.guard, right, credentials, || is_local(self.head, self.peer), preview).await?;
+        Ok(())
+    }
+
+    /// Returns a check of whether the caller may still be notified about a place, for a request that is held.
+    pub fn notification_check(&self) -> impl Fn(&Place<'_>) -> bool + Send + use<> {
+        let (guard, login, address) = (self.guard.clone(), self.who.login.clone(), self.client_ip());
+        move |place| guard.may_receive(login.as_deref(), address, place)
+    }
+
+    fn client_ip(&self) -> IpAddr {
+        self.client().parse().unwrap_or(self.peer.ip())
     }
 
     /// Whether whoever asks may see it in a list.

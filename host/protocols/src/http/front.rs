@@ -2,7 +2,7 @@
 
 use super::bodies::Bodies;
 use super::body::ContentType;
-use super::call::{Asked, client_address};
+use super::call::{Asked, agent, client_address};
 use super::credentials::{Presented, is_local};
 use super::error::{ApiError, Dialect};
 use super::params::Params;
@@ -10,20 +10,20 @@ use super::recorder::Recorder;
 use super::reply::{self, Reply};
 use super::router::{Answer, Family, Found, Hold, Route, Router, Running, Version};
 use super::settings::Settings;
-use crate::access::{self, Denied, is_free};
+use crate::access::{self, Denied};
 use crate::pace;
 use bytes::Bytes;
 use http::header::RETRY_AFTER;
 use http::request::Parts;
 use http::{Request, StatusCode};
 use muster_base::status::NodeStatus;
-use muster_core::access::Who;
+use muster_core::access::{Lockout, Right, Who};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
 
 /// Parameters that a record of a request tells, and how much of their values: names, and never texts or passwords.
-const TOLD: [&str; 12] = [
+const TOLD: [&str; 15] = [
     "namespaceId",
     "groupName",
     "serviceName",
@@ -34,10 +34,13 @@ const TOLD: [&str; 12] = [
     "name",
     "username",
     "role",
+    "resource",
+    "action",
+    "permissions",
     "entry",
     "type",
 ];
-const LONGEST_TOLD: usize = 128;
+const LONGEST_TOLD: usize = 512;
 
 /// What stands before the handlers of some paths.
 pub trait Gate: Send + Sync {
@@ -217,17 +220,14 @@ impl Front {
 
     /// Who asks, where that can be told at once. What he names is looked at by the handler, as it reads it.
     fn known(&self, heard: Heard<'_>, sent: (&Params<'_>, &[u8])) -> Option<Result<Who, ApiError>> {
-        let anybody = self.guard.anybody(false);
-        if is_free(anybody, heard.route.right) {
-            return Some(Ok(Who { account: None, anybody }));
+        if heard.route.right == Right::Open {
+            return Some(Ok(Who::anonymous(self.guard.anybody(false))));
         }
         let (presented, from) = (Presented::of(&heard.head.headers), || self.origin(heard));
         let credentials = presented.credentials((heard.head, sent.0, sent.1), from);
-        if anybody.has(heard.route.right) && credentials.is_empty() {
-            return Some(Ok(Who { account: None, anybody }));
-        }
         let is_here = || is_local(heard.head, heard.peer);
-        let known = access::known(&*self.guard, heard.route.right, &credentials, is_here)?;
+        let preview = |lockout| self.report(heard, lockout);
+        let known = access::known(&*self.guard, heard.route.right, &credentials, is_here, preview)?;
         Some(known.map_err(|denied| self.denial(denied)))
     }
 
@@ -236,8 +236,15 @@ impl Front {
         let (presented, from) = (Presented::of(&heard.head.headers), || self.origin(heard));
         let credentials = presented.credentials((heard.head, sent.0, sent.1), from);
         let is_here = || is_local(heard.head, heard.peer);
-        let admitted = access::admit(&*self.guard, heard.route.right, credentials, is_here).await;
+        let preview = |lockout| self.report(heard, lockout);
+        let admitted = access::admit(&*self.guard, heard.route.right, credentials, is_here, preview).await;
         admitted.map_err(|denied| self.denial(denied))
+    }
+
+    fn report(&self, heard: Heard<'_>, lockout: Option<Lockout>) {
+        if let Some(lockout) = lockout {
+            self.guard.report_lockout(self.origin(heard), agent(&heard.head.headers), &lockout);
+        }
     }
 
     fn origin(&self, Heard { peer, head, .. }: Heard<'_>) -> IpAddr {
@@ -252,7 +259,21 @@ impl Front {
     ) -> Asked<'a> {
         let (proxies, router) = (&self.settings.proxies, &self.router);
         let (version, right) = (route.family.version, route.right);
-        Asked { proxies, router, head, path, params, body, file, peer, who, right, version, began }
+        Asked {
+            guard: &self.guard,
+            proxies,
+            router,
+            head,
+            path,
+            params,
+            body,
+            file,
+            peer,
+            who,
+            right,
+            version,
+            began,
+        }
     }
 
     /// The answer, which is recorded where people change something.

@@ -3,6 +3,7 @@
 use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
 use super::refusal::{not_registered, unfit};
 use super::{Services, client};
+use muster_core::access::Action;
 use muster_core::naming::Subscription;
 use muster_core::{Instance, ServiceKey, validate};
 use muster_protocols::grpc::{Ask, Connection, Failure, Outcome, Refusal, codes};
@@ -169,6 +170,7 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
     let agent = connection.setup().map(|setup| setup.agent.clone()).unwrap_or_default();
     let subscription = Subscription {
         client: client.clone(),
+        login: None,
         service: key.clone(),
         ip: connection.ip.clone(),
         port: 0,
@@ -232,7 +234,7 @@ pub(super) async fn list(ask: &Ask<'_, Services>, request: ListRequest) -> Outco
     let names: Vec<&str> = all
         .iter()
         .map(|s| &s.snapshot.key)
-        .filter(|k| k.group() == scope.group() && ask.allow(*k).is_ok())
+        .filter(|k| k.group() == scope.group() && ask.who.may(Action::Read, &(*k).into()))
         .map(ServiceKey::name)
         .collect();
     let size = usize::try_from(request.page_size).unwrap_or(0).min(LONGEST_PAGE);

@@ -44,7 +44,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
         let path = |end: &str| format!("{base}/{end}");
         node.read(ADMIN, GET, path("switches"), Run::Now(|call| reply::data(&*operator::switches(call))));
         node.write(ADMIN, PUT, path("switches"), later!(set_switch));
-        node.read(CLIENT, GET, path("metrics"), later!(metrics));
+        node.open(CLIENT, GET, path("metrics"), later!(metrics));
     }
     table.read(ADMIN, ANY, "/v2/ns/catalog/instances", Run::Now(catalog_instances));
     client_routes(table);

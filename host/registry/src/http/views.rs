@@ -204,6 +204,7 @@ mod tests {
     fn n146_a_connection_is_shown_with_port_0_and_its_address_alone() {
         let subscription = Subscription {
             client: ClientId::Connection("1700000000000_10.0.0.9_55123".into()),
+            login: None,
             service: ServiceKey::new("", "", "s"),
             ip: "10.0.0.9".into(),
             port: 0,

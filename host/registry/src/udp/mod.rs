@@ -22,6 +22,7 @@ use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::naming::{ServiceSnapshot, Subscription};
 use muster_core::switches::Switches;
 use muster_core::{Millis, ServiceKey};
+use muster_protocols::access::Guard;
 use packet::Packet;
 use pending::{Due, Pending};
 use std::collections::HashMap;
@@ -54,6 +55,8 @@ pub struct UdpOptions {
     pub lists: Lists,
     /// the switches in force, for `cacheMillis`
     pub switches: Arc<ArcSwap<Switches>>,
+    /// Decides whether a subscriber may still be notified.
+    pub guard: Arc<dyn Guard>,
     /// the time
     pub clock: Clock,
 }
@@ -172,7 +175,8 @@ impl Shared {
     }
 
     /// Encodes once for all subscribers that get the same list.
-    async fn push_service(&self, Turn { snapshot, to, .. }: Turn) {
+    async fn push_service(&self, Turn { snapshot, mut to, .. }: Turn) {
+        to.retain(|to| self.may_receive(to));
         let lists = &self.options.lists;
         let snapshot = lists.newest(snapshot);
         let mut packets: HashMap<(ArcStr, Which), Arc<Packet>> = HashMap::new();
@@ -195,6 +199,13 @@ impl Shared {
                 self.send(&snapshot.key, to, packet).await;
             }
         }
+    }
+
+    fn may_receive(&self, to: &Subscription) -> bool {
+        // An address that does not parse fails later, when the packet is sent.
+        let address = || to.ip.parse().unwrap_or(IpAddr::from([0, 0, 0, 0]));
+        to.login.is_none()
+            || self.options.guard.may_receive(to.login.as_deref(), address(), &(&to.service).into())
     }
 
     fn packet(&self, service: &ServiceKey, clusters: &str, (hosts, protected): &Hosts) -> Arc<Packet> {
@@ -220,7 +231,7 @@ impl Shared {
         };
         let address = SocketAddr::new(ip.to_canonical(), to.port);
         // Noted before it is sent: the answer may be faster than we are.
-        let noted = lock(&self.pending).sent(Instant::now(), address, service, packet.clone());
+        let noted = lock(&self.pending).sent(Instant::now(), address, to, packet.clone());
         self.counts.replaced.fetch_add(noted.replaced, Ordering::Relaxed);
         self.counts.failed.fetch_add(noted.given_up, Ordering::Relaxed);
         self.resend.notify_one();
@@ -288,7 +299,8 @@ impl Shared {
                     Some(Due::GivenUp) => {
                         self.counts.failed.fetch_add(1, Ordering::Relaxed);
                     }
-                    Some(Due::Again(address, packet)) => {
+                    Some(Due::Again(_, _, to)) if !self.may_receive(&to) => {}
+                    Some(Due::Again(address, packet, _)) => {
                         self.counts.resent.fetch_add(1, Ordering::Relaxed);
                         if let Err(error) = self.transmit(&packet, address).await {
                             tracing::debug!(%address, %error, "a push could not be sent again");

@@ -2,6 +2,7 @@
 
 use super::packet::Packet;
 use muster_core::ServiceKey;
+use muster_core::naming::Subscription;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ type Id = (SocketAddr, u64);
 #[derive(Debug)]
 struct Sent {
     packet: Arc<Packet>,
-    service: ServiceKey,
+    subscription: Arc<Subscription>,
     again: bool,
 }
 
@@ -29,7 +30,7 @@ pub(super) struct Noted {
 #[derive(Debug)]
 pub(super) enum Due {
     /// the same packet again
-    Again(SocketAddr, Arc<Packet>),
+    Again(SocketAddr, Arc<Packet>, Arc<Subscription>),
     /// silent twice
     GivenUp,
 }
@@ -61,11 +62,11 @@ impl Pending {
         &mut self,
         now: Instant,
         to: SocketAddr,
-        service: &ServiceKey,
+        subscription: &Arc<Subscription>,
         packet: Arc<Packet>,
     ) -> Noted {
         let mut noted = Noted::default();
-        if let Some(older) = self.newest.insert((to, service.clone()), packet.key) {
+        if let Some(older) = self.newest.insert((to, subscription.service.clone()), packet.key) {
             noted.replaced = u64::from(self.sent.remove(&(to, older)).is_some());
         }
         while self.sent.len() >= self.most {
@@ -73,7 +74,7 @@ impl Pending {
             noted.given_up += u64::from(self.remove(id.0, id.1));
         }
         let id = (to, packet.key);
-        self.sent.insert(id, Sent { packet, service: service.clone(), again: false });
+        self.sent.insert(id, Sent { packet, subscription: subscription.clone(), again: false });
         self.line_up(now, id);
         noted
     }
@@ -81,7 +82,7 @@ impl Pending {
     /// Forgets a packet; false when nobody waits for it any more.
     pub(super) fn remove(&mut self, from: SocketAddr, key: u64) -> bool {
         let Some(sent) = self.sent.remove(&(from, key)) else { return false };
-        let place = (from, sent.service);
+        let place = (from, sent.subscription.service.clone());
         if self.newest.get(&place) == Some(&key) {
             self.newest.remove(&place);
         }
@@ -105,9 +106,9 @@ impl Pending {
                 }
                 Some(sent) => {
                     sent.again = true;
-                    let packet = sent.packet.clone();
+                    let again = Due::Again(id.0, sent.packet.clone(), sent.subscription.clone());
                     self.line_up(now, id);
-                    return Some(Due::Again(id.0, packet));
+                    return Some(again);
                 }
             }
         }
@@ -136,7 +137,17 @@ mod tests {
 
     fn send(pending: &mut Pending, now: Instant, port: u16, service: &str, key: u64) -> Noted {
         let packet = Arc::new(Packet::new(key, b"{}"));
-        pending.sent(now, to(port), &ServiceKey::new("", "", service), packet)
+        let subscription = Subscription {
+            client: muster_core::ClientId::address("127.0.0.1", port, true),
+            service: ServiceKey::new("", "", service),
+            ip: "127.0.0.1".into(),
+            port,
+            clusters: "".into(),
+            agent: "".into(),
+            app: "".into(),
+            login: None,
+        };
+        pending.sent(now, to(port), &Arc::new(subscription), packet)
     }
 
     #[test]
@@ -145,7 +156,7 @@ mod tests {
         send(&mut pending, start, 1, "s", 7);
         assert!(pending.due(start + Duration::from_millis(9_999)).is_none());
         let first = pending.due(start + TIMEOUT);
-        assert!(matches!(first, Some(Due::Again(address, packet)) if address == to(1) && packet.key == 7));
+        assert!(matches!(first, Some(Due::Again(address, packet, _)) if address == to(1) && packet.key == 7));
         assert!(pending.due(start + TIMEOUT).is_none());
         assert!(matches!(pending.due(start + 2 * TIMEOUT), Some(Due::GivenUp)));
         assert!(pending.due(start + 10 * TIMEOUT).is_none() && pending.len() == 0);
@@ -167,7 +178,7 @@ mod tests {
         assert_eq!(send(&mut pending, start, 1, "other", 8), Noted::default());
         assert_eq!(send(&mut pending, start, 1, "s", 9), Noted { replaced: 1, given_up: 0 });
         let due: Vec<u64> = std::iter::from_fn(|| match pending.due(start + TIMEOUT)? {
-            Due::Again(_, packet) => Some(packet.key),
+            Due::Again(_, packet, _) => Some(packet.key),
             Due::GivenUp => None,
         })
         .collect();

@@ -18,6 +18,7 @@ pub(super) fn snapshot(name: &str, revision: u64) -> Arc<ServiceSnapshot> {
 pub(super) fn subscription(name: &str, port: u16) -> Arc<Subscription> {
     Arc::new(Subscription {
         client: ClientId::address("127.0.0.1", port, true),
+        login: None,
         service: ServiceKey::new("", "", name),
         ip: "127.0.0.1".into(),
         port,
@@ -43,6 +44,7 @@ impl Setup {
             max_pending: NonZeroUsize::new(100).unwrap(),
             lists: Lists::new(Arc::default(), Filters::default(), Protection::Nacos),
             switches: Arc::default(),
+            guard: Arc::new(muster_protocols::access::Everybody),
             clock: Clock::starting_at(Millis(1_700_000_000_000)),
         };
         let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));

@@ -166,6 +166,7 @@ impl Opened {
         let overview = Overview::new(overview::Parts {
             status: Arc::clone(&status),
             store: store.clone(),
+            access: access.clone(),
             data_file: data_dir.file(DATA),
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),

@@ -4,6 +4,7 @@ use super::error::StartError;
 use super::parts::Common;
 use super::ports::{self, Taken};
 use super::registry::Registry;
+use super::renewals;
 use crate::overview::{Overview, STATUS};
 use muster_cluster::{Answers, Hub, HubOptions, Links, Psk};
 use muster_config::Configs;
@@ -39,6 +40,7 @@ pub(super) async fn join(
     let rules = Arc::new(registry.naming.clone());
     let hub = Hub::new(options, rules, node.clock.clone(), node.stages.work.clone());
     hub.start(ports::listen("cluster.bind", socket, address)?).await.map_err(StartError::Cluster)?;
+    renewals::start_sending(&node.stages.work, node.access.clone(), registry.services.peers.clone());
     hub.until_current().await;
     Ok(Some(hub))
 }
@@ -48,6 +50,7 @@ fn answers(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: 
     let mut answers = Answers::default();
     muster_registry::http::member_requests(&mut answers, &registry.services);
     registry.loader.member_requests(&mut answers);
+    renewals::receive(&mut answers, node.access.clone());
     let targets = Arc::new(node.settings.health.targets.clone());
     let observer = Observer::new(registry.plugins.clone(), node.secrets.clone(), targets);
     answers.on(LOOK, move |look| {

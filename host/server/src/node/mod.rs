@@ -14,6 +14,7 @@ mod parts;
 mod ports;
 mod ready;
 mod registry;
+mod renewals;
 
 pub use data_dir::DataDirError;
 pub use data_dir::{DATA, DataDir, LOCK, ReadDir};

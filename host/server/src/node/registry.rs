@@ -77,6 +77,7 @@ pub(super) async fn start(
         max_pending: settings.udp.max_pending,
         lists: lists.clone(),
         switches: Arc::clone(&switches),
+        guard: Arc::new(node.access.clone()),
         clock: clock.clone(),
     };
     let push = parts::bind_udp(settings, options).await?;

@@ -79,6 +79,7 @@ fn who_does_not_come_back_goes_when_the_hold_is_over_and_subscribers_are_told_on
     let connection: ClientId = "1_10.0.0.9_999".parse().unwrap();
     let subscription = Subscription {
         client: connection,
+        login: None,
         service: web(),
         ip: "10.0.0.9".into(),
         port: 0,

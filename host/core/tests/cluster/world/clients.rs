@@ -103,6 +103,7 @@ impl World {
             let id = known.id.clone();
             let subscription = Subscription {
                 client: id.clone(),
+                login: None,
                 service: service(0),
                 ip: "10.0.1.1".into(),
                 port: 0,

@@ -23,6 +23,11 @@ pub trait Question: Debug + Send + Sync {
     /// What goes over the wire with the number `id`, in two pieces: the second one is the same bytes for all.
     fn framed(&self, id: u64, to: &Connection) -> (Bytes, Bytes);
 
+    /// Returns whether it is withheld once the client's login has ended. Only connection management is not.
+    fn needs_login(&self) -> bool {
+        true
+    }
+
     /// The client took it, so long after what it tells of.
     fn taken(&self, _by: &Arc<Connection>, _after: Millis) {}
 

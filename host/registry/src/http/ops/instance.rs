@@ -250,6 +250,7 @@ fn subscription(
     let ip: ArcStr = ip.map_or_else(|| call.peer.ip().to_string().into(), Into::into);
     Subscription {
         client: ClientId::address(&ip, port, true),
+        login: call.who.login.clone(),
         service: service.clone(),
         ip,
         port,

@@ -8,6 +8,7 @@ use crate::http::params::is_true;
 use crate::http::router::Version;
 use crate::naming::WriteError;
 use http::StatusCode;
+use muster_core::access::{Action, Right, Thing};
 use muster_core::naming::Counters;
 use muster_core::switches::Switches;
 use serde_json::{Map, Value, json};
@@ -68,6 +69,8 @@ pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
     if is_true(call.params.or("onlyStatus", "true")) {
         return Ok(json!({ "status": status }));
     }
+    // SDKs ask for the status by themselves (`getServerStatus`); only the numbers need a permission.
+    call.require(Right::To(Action::Read, Thing::Node)).await?;
     let (counters, (own_clients, own_instances)) =
         call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;
     let mut fields = numbers(&counters);

@@ -37,13 +37,14 @@ pub(crate) struct SubscriberRecord {
 
 impl SubscriberRecord {
     fn new(subscription: &Subscription) -> Self {
-        let Subscription { client, service: _, ip, port, clusters, agent, app } = subscription.clone();
+        let Subscription { client, service: _, ip, port, clusters, agent, app, login: _ } =
+            subscription.clone();
         Self { client, ip, port, clusters, agent, app }
     }
 
     fn into_subscription(self, service: ServiceKey) -> Subscription {
         let Self { client, ip, port, clusters, agent, app } = self;
-        Subscription { client, service, ip, port, clusters, agent, app }
+        Subscription { client, service, ip, port, clusters, agent, app, login: None }
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
         let path = |end: &str| format!("{base}/{end}");
         table.read(ADMIN, GET, path("switches"), Run::Now(|call| reply::json(&*ops::switches(call))));
         table.write(ADMIN, PUT, path("switches"), later!(set_switch));
-        table.read(CLIENT, GET, path("metrics"), later!(metrics));
+        table.open(CLIENT, GET, path("metrics"), later!(metrics));
         table.read(ADMIN, GET, path("distro/client"), later!(responsible));
         table.read(ADMIN, GET, path("distro/server"), later!(responsible));
         table.read(ADMIN, GET, path("servers"), Run::Now(servers));

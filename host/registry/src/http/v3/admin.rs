@@ -28,7 +28,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
     let mut node = table.on(Thing::Node);
     node.read(V3, GET, path("ops/switches"), Run::Now(|call| reply::data(&operator::switches_v3(call)?)));
     node.write(V3, PUT, path("ops/switches"), later!(v2::set_switch));
-    node.read(V3, GET, path("ops/metrics"), later!(v2::metrics));
+    node.open(V3, GET, path("ops/metrics"), later!(v2::metrics));
 }
 
 fn instance_routes(table: &mut Table<'_>) {

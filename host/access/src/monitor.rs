@@ -1,0 +1,180 @@
+//! Reports failed logins, and the clients that would be refused if logins were required.
+
+use super::Access;
+use super::failures::LoginFailures;
+use super::passwords::LONGEST;
+use muster_base::tasks::TaskResult;
+use muster_core::Millis;
+use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Who};
+use muster_core::audit::By;
+use muster_raft::Behalf;
+use serde_json::{Value, json};
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+/// Maximum number of characters kept of the user name of a failed login. No valid name is longer.
+const MAX_NAME_CHARS: usize = 50;
+/// Maximum number of clients that the status of one node lists.
+const MAX_LISTED: usize = 100;
+/// Maximum number of passwords waiting for verification in the background. Further ones are skipped; clients send them again.
+const MAX_UNVERIFIED: usize = 64;
+/// Number of slots in the filter that keeps repeated reports away from the table's lock.
+const RECENT_SLOTS: u64 = 4_096;
+/// How often the entry of a client is refreshed at most.
+const REFRESH_INTERVAL: Millis = Millis::from_secs(10);
+/// How often failed logins are summarized, and old entries removed.
+const TICK: Duration = Duration::from_secs(2);
+
+/// A user name, a password and the address that sent them.
+type Unverified = (String, String, IpAddr);
+
+pub(crate) struct Monitor {
+    started: Millis,
+    lockouts: Mutex<LockoutTable>,
+    recent: Box<[AtomicU64]>,
+    hasher: RandomState,
+    failures: Mutex<LoginFailures>,
+    unverified: mpsc::Sender<Unverified>,
+    receiver: tokio::sync::Mutex<mpsc::Receiver<Unverified>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns as much of a user name as is kept and shown.
+pub(crate) fn shortened(name: &str) -> &str {
+    name.char_indices().nth(MAX_NAME_CHARS).map_or(name, |(end, _)| &name[..end])
+}
+
+impl Monitor {
+    pub(crate) fn new(now: Millis) -> Self {
+        let (unverified, receiver) = mpsc::channel(MAX_UNVERIFIED);
+        Self {
+            started: now,
+            lockouts: Mutex::default(),
+            recent: (0..RECENT_SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            hasher: RandomState::new(),
+            failures: Mutex::default(),
+            unverified,
+            receiver: receiver.into(),
+        }
+    }
+
+    /// Lists a client. Called for every request without credentials, so a repeated report costs one hash and no lock.
+    pub(crate) fn report(&self, now: Millis, address: IpAddr, agent: &str, reason: &Lockout) {
+        let client = self.hasher.hash_one((address, agent, reason));
+        let stamp = client.wrapping_add(now.0 / REFRESH_INTERVAL.0);
+        let slot = &self.recent[usize::try_from(client % RECENT_SLOTS).unwrap_or_default()];
+        if slot.load(Ordering::Relaxed) != stamp {
+            slot.store(stamp, Ordering::Relaxed);
+            lock(&self.lockouts).insert(now, address, agent, reason);
+        }
+    }
+
+    pub(crate) fn login_failed(&self, now: Millis, name: &str, address: IpAddr) {
+        let (name, address) = (shortened(name), address.to_canonical());
+        lock(&self.failures).add(name, address);
+        lock(&self.lockouts).insert(now, address, "", &Lockout::FailedLogin(name.into()));
+    }
+
+    pub(crate) fn login_succeeded(&self, name: &str, address: IpAddr) {
+        lock(&self.lockouts).login_succeeded(address.to_canonical(), name);
+    }
+
+    pub(crate) fn verify_later(&self, now: Millis, name: &str, password: &str, address: IpAddr) {
+        if shortened(name) != name || password.len() > LONGEST {
+            self.login_failed(now, name, address);
+        } else if let Ok(slot) = self.unverified.try_reserve() {
+            slot.send((name.to_owned(), password.to_owned(), address));
+        }
+    }
+}
+
+impl Access {
+    /// Verifies the passwords of requests that were answered without waiting for that, to learn which of them are wrong.
+    pub(crate) async fn verify_in_background(self, stop: CancellationToken) -> TaskResult {
+        let verify = async {
+            let mut receiver = self.0.monitor.receiver.lock().await;
+            while let Some((name, password, address)) = receiver.recv().await {
+                // The monitor is told the result.
+                let _ = self.user_of(&name, &password, address).await;
+            }
+        };
+        stop.run_until_cancelled(verify).await;
+        Ok(())
+    }
+
+    /// Writes summaries of failed logins, and removes clients from the list that were not seen for a while.
+    pub(crate) async fn summarize_failures(self, stop: CancellationToken) -> TaskResult {
+        let own = &*self.0;
+        loop {
+            let is_stopping = stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_none();
+            let now = own.clock.now();
+            lock(&own.monitor.lockouts).expire(now);
+            let summary = {
+                let mut failures = lock(&own.monitor.failures);
+                (is_stopping || failures.is_due(now)).then(|| failures.take_summary(now)).flatten()
+            };
+            if let Some(summary) = summary {
+                tracing::warn!(target: "muster::audit", summary, "logins failed");
+                let behalf =
+                    Behalf::of(By { name: Some("authentication".into()), from: "".into() }, own.clock.date());
+                if let Some(Err(error)) = stop.run_until_cancelled(own.store.note(behalf, &summary)).await {
+                    tracing::warn!(%error, "failed to write failed logins to the audit log");
+                }
+            }
+            if is_stopping {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the `access` part of the node's status: the clients that are refused, or would be if logins were required.
+    pub fn status(&self) -> Value {
+        let (monitor, now) = (&self.0.monitor, self.0.clock.now());
+        let (mut entries, is_incomplete) = {
+            let table = lock(&monitor.lockouts);
+            (table.entries(), table.is_incomplete())
+        };
+        entries.retain(|entry| !self.is_granted_by_now(&entry.reason));
+        json!({
+            "clients": if self.asks_clients() { "login" } else { "open" },
+            "observedSeconds": now.since(monitor.started).min(LOCKOUT_RETENTION).0 / 1_000,
+            "lockedOut": entries.iter().take(MAX_LISTED).map(|entry| entry_json(entry, now)).collect::<Vec<_>>(),
+            "lockedOutCount": entries.len(),
+            "incomplete": is_incomplete,
+        })
+    }
+
+    fn is_granted_by_now(&self, reason: &Lockout) -> bool {
+        let Lockout::Forbidden(missing) = reason else { return false };
+        let account = self.0.known.account(&missing.user, self.0.clock.date());
+        Who { account, ..Who::default() }.may(missing.action, &missing.place())
+    }
+}
+
+fn entry_json(entry: &LockoutEntry, now: Millis) -> Value {
+    let mut shown = json!({"address": entry.address, "agent": entry.agent, "secondsAgo": now.since(entry.seen).0 / 1_000});
+    shown["reason"] = match &entry.reason {
+        Lockout::NoCredentials => "no-credentials",
+        Lockout::InvalidToken => "invalid-token",
+        Lockout::FailedLogin(user) => {
+            shown["user"] = json!(user);
+            "failed-login"
+        }
+        Lockout::Forbidden(missing) => {
+            shown["user"] = json!(&*missing.user);
+            shown["action"] = missing.action.word().into();
+            shown["resource"] = missing.place().to_string().into();
+            "no-permission"
+        }
+    }
+    .into();
+    shown
+}

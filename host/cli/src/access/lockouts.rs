@@ -1,0 +1,101 @@
+//! The part of `muster status` that lists the clients that are locked out, or would be if logins were required.
+
+use serde::Deserialize;
+use std::collections::BTreeSet;
+
+/// Maximum number of clients printed.
+const MAX_PRINTED: usize = 20;
+/// Seconds that a member must have run before an empty list means anything: by then every running SDK has made a request.
+const MIN_OBSERVED_SECONDS: u64 = 60;
+
+/// The `access` part of a member's status.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct AccessStatus {
+    clients: String,
+    observed_seconds: u64,
+    locked_out: Vec<Client>,
+    locked_out_count: usize,
+    incomplete: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Client {
+    address: String,
+    agent: String,
+    reason: String,
+    user: String,
+    action: String,
+    resource: String,
+}
+
+impl Client {
+    fn line(&self) -> String {
+        let Self { address, agent, user, action, resource, .. } = self;
+        let reason = match self.reason.as_str() {
+            "no-credentials" => "sends no credentials".to_owned(),
+            "invalid-token" => "sends an invalid token".to_owned(),
+            "failed-login" => format!("fails to log in as {user:?}"),
+            "no-permission" => format!("is {user:?}, who may not {action} {resource:?}"),
+            other => format!("{other:?}"),
+        };
+        let agent = if agent.is_empty() { String::new() } else { format!(" ({})", agent.escape_debug()) };
+        format!("- {address}{agent} {reason}")
+    }
+}
+
+/// Returns the lines to print for all members. `None` stands for a member that is down or too old to report.
+pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
+    let reports = || members.iter().flatten();
+    let is_open = reports().any(|report| report.clients == "open");
+    let clients: BTreeSet<String> =
+        reports().flat_map(|report| &report.locked_out).map(Client::line).collect();
+    let unlisted: usize =
+        reports().map(|report| report.locked_out_count.saturating_sub(report.locked_out.len())).sum();
+    let more = unlisted + clients.len().saturating_sub(MAX_PRINTED);
+    let title = match (is_open, clients.is_empty()) {
+        (false, true) => return Vec::new(),
+        (false, false) => "\nRefused in the last 5 minutes:",
+        (true, true) => {
+            "\nNo client seen in the last 5 minutes would be locked out by access.clients = \"login\"."
+        }
+        (true, false) => "\nClients that access.clients = \"login\" would lock out:",
+    };
+    let mut lines = vec![title.to_owned()];
+    lines.extend(clients.into_iter().take(MAX_PRINTED));
+    if more > 0 {
+        lines.push(format!("- and up to {more} more (see --json)"));
+    }
+    let gaps = [
+        (members.iter().any(Option::is_none), "a member is down or runs an older release"),
+        (reports().any(|report| report.incomplete), "there are too many clients to track"),
+        (
+            reports().any(|report| report.observed_seconds < MIN_OBSERVED_SECONDS),
+            "a member started less than a minute ago",
+        ),
+    ];
+    let gaps = gaps.into_iter().filter(|(applies, _)| is_open && *applies);
+    lines.extend(gaps.map(|(_, gap)| format!("Clients may be missing: {gap}.")));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_of_several_members_is_listed_once_and_gaps_are_named() {
+        let client =
+            serde_json::json!({"address": "127.0.0.9", "agent": "a\u{1b}", "reason": "no-credentials"});
+        let report = serde_json::json!({"clients": "open", "observedSeconds": 300, "lockedOut": [client]});
+        let report: AccessStatus = serde_json::from_value(report).unwrap();
+        assert_eq!(
+            lines(&[Some(&report), Some(&report), None])[1..],
+            [
+                r"- 127.0.0.9 (a\u{1b}) sends no credentials",
+                "Clients may be missing: a member is down or runs an older release."
+            ]
+        );
+    }
+}

@@ -1,0 +1,162 @@
+//! Clients that are served only because `access.clients` is `"open"`.
+
+use super::{Action, Place, Thing};
+use crate::time::Millis;
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
+use std::sync::Arc;
+
+/// How long a client stays listed after its last request. Failed logins repeat within a minute, and heartbeats within seconds.
+pub const LOCKOUT_RETENTION: Millis = Millis::from_secs(300);
+/// Maximum number of entries in a [`LockoutTable`].
+const MAX_ENTRIES: usize = 1_024;
+/// Maximum number of characters kept of a text that a client chose.
+const MAX_TEXT_CHARS: usize = 128;
+
+fn truncated(text: &str) -> Box<str> {
+    text.chars().take(MAX_TEXT_CHARS).collect()
+}
+
+/// Why a client would be refused if logins were required.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Lockout {
+    /// It sends neither a token nor a password.
+    NoCredentials,
+    /// Its token or key is not valid.
+    InvalidToken,
+    /// It logs in with this user name, which does not exist or has another password.
+    FailedLogin(Box<str>),
+    /// It is logged in, but lacks a permission.
+    Forbidden(Box<MissingPermission>),
+}
+
+/// An access that no permission of a user allows.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MissingPermission {
+    /// The user, or `key:NAME`.
+    pub user: Arc<str>,
+    /// What it tried to do.
+    pub action: Action,
+    thing: Thing,
+    namespace: Box<str>,
+    group: Box<str>,
+    name: Box<str>,
+}
+
+impl MissingPermission {
+    pub(super) fn new(user: Arc<str>, action: Action, place: &Place<'_>) -> Self {
+        // Longer than any valid name, so that only names that were never validated are cut.
+        let part = |text: &str| text.chars().take(512).collect();
+        let Place { thing, namespace, group, name } = *place;
+        Self { user, action, thing, namespace: part(namespace), group: part(group), name: part(name) }
+    }
+
+    /// Returns the object of the access.
+    pub fn place(&self) -> Place<'_> {
+        Place { thing: self.thing, namespace: &self.namespace, group: &self.group, name: &self.name }
+    }
+}
+
+impl Lockout {
+    /// Returns the reason with the object left out, so that a client has one entry per namespace and kind of access.
+    fn category(&self) -> Self {
+        let Self::Forbidden(missing) = self else { return self.clone() };
+        Self::Forbidden(Box::new(MissingPermission {
+            group: "".into(),
+            name: "".into(),
+            ..(**missing).clone()
+        }))
+    }
+}
+
+/// A client that would be refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockoutEntry {
+    /// The client's address.
+    pub address: IpAddr,
+    /// Its user agent, if known.
+    pub agent: Box<str>,
+    /// Why it would be refused.
+    pub reason: Lockout,
+    /// When it was last seen.
+    pub seen: Millis,
+}
+
+/// Bounded table of the clients that would be refused.
+#[derive(Debug, Default)]
+pub struct LockoutTable {
+    entries: BTreeMap<(IpAddr, Box<str>, Lockout), (Lockout, Millis)>,
+    /// When an entry was last dropped because the table was full.
+    overflowed: Option<Millis>,
+}
+
+impl LockoutTable {
+    /// Adds a client, or refreshes its entry.
+    pub fn insert(&mut self, now: Millis, address: IpAddr, agent: &str, reason: &Lockout) {
+        let key = (address, truncated(agent), reason.category());
+        if self.entries.len() >= MAX_ENTRIES && !self.entries.contains_key(&key) {
+            self.overflowed = Some(now);
+        } else {
+            self.entries.insert(key, (reason.clone(), now));
+        }
+    }
+
+    /// Removes the failed login of `user` from `address`, after it succeeded.
+    pub fn login_succeeded(&mut self, address: IpAddr, user: &str) {
+        self.entries.remove(&(address, "".into(), Lockout::FailedLogin(user.into())));
+    }
+
+    /// Removes the entries that were not refreshed within [`LOCKOUT_RETENTION`].
+    pub fn expire(&mut self, now: Millis) {
+        self.entries.retain(|_, (_, seen)| now.since(*seen) < LOCKOUT_RETENTION);
+        self.overflowed = self.overflowed.filter(|at| now.since(*at) < LOCKOUT_RETENTION);
+    }
+
+    /// Returns whether clients are missing because the table was full.
+    pub fn is_incomplete(&self) -> bool {
+        self.overflowed.is_some()
+    }
+
+    /// Returns all entries, ordered by address.
+    pub fn entries(&self) -> Vec<LockoutEntry> {
+        let entries = self.entries.iter().map(|((address, agent, _), (reason, seen))| LockoutEntry {
+            address: *address,
+            agent: agent.clone(),
+            reason: reason.clone(),
+            seen: *seen,
+        });
+        entries.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ADDRESS: IpAddr = IpAddr::V4(core::net::Ipv4Addr::LOCALHOST);
+
+    #[test]
+    fn a_full_table_reports_that_it_is_incomplete_until_entries_expire() {
+        let mut table = LockoutTable::default();
+        for agent in 0..=MAX_ENTRIES {
+            assert!(!table.is_incomplete());
+            table.insert(Millis(0), ADDRESS, &format!("{agent}{}", "x".repeat(500)), &Lockout::NoCredentials);
+        }
+        assert!(table.is_incomplete());
+        assert_eq!((table.entries().len(), table.entries()[0].agent.len()), (MAX_ENTRIES, MAX_TEXT_CHARS));
+        table.expire(LOCKOUT_RETENTION);
+        assert!(table.entries().is_empty() && !table.is_incomplete());
+    }
+
+    #[test]
+    fn missing_permissions_in_one_namespace_share_an_entry() {
+        let mut table = LockoutTable::default();
+        for (namespace, name) in [("dev", "a"), ("dev", "b"), ("prod", "a")] {
+            let place = Place { thing: Thing::Configs, namespace, group: "G", name };
+            let missing = MissingPermission::new("dana".into(), Action::Read, &place);
+            table.insert(Millis(0), ADDRESS, "", &Lockout::Forbidden(Box::new(missing)));
+        }
+        assert_eq!(table.entries().len(), 2);
+    }
+}

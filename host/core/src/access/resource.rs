@@ -1,0 +1,158 @@
+//! The resource of a permission, split into parts that are matched separately.
+//!
+//! The full form is `NAMESPACE:GROUP:KIND/NAME`. A group may contain `:`, and a name `:` and `/`. Nacos matches the whole text as
+//! one pattern, so stored permissions also use short forms in which one `*` stands for several parts, such as `dev:*` or
+//! `*:config/*`. These are expanded here; a `*` never matches across the parts of an object.
+
+use super::Thing;
+use super::place::{CONFIG, NAMING, Place};
+use crate::config::Pattern;
+use crate::ids::PUBLIC;
+
+/// The objects that a permission applies to.
+#[derive(Clone, Debug)]
+pub(super) struct Resource {
+    things: Vec<Thing>,
+    namespace: Pattern,
+    group: Pattern,
+    name: Pattern,
+}
+
+/// Splits a part that stands for two at its last `*`, which both halves keep.
+fn expand(part: &str) -> Option<(&str, &str)> {
+    part.rfind('*').map(|at| (&part[..=at], &part[at..]))
+}
+
+/// Splits `NAMESPACE:GROUP:KIND`, or a short form of it.
+fn split_head(head: &str) -> Option<(&str, &str, &str)> {
+    let Some((namespace, rest)) = head.split_once(':') else {
+        return expand(head).map(|(namespace, kind)| (namespace, "*", kind));
+    };
+    match rest.rsplit_once(':').or_else(|| expand(rest)) {
+        Some((group, kind)) => Some((namespace, group, kind)),
+        None => expand(namespace).map(|(namespace, group)| (namespace, group, rest)),
+    }
+}
+
+fn things_of(kind: &str) -> Vec<Thing> {
+    let matches = |word| !kind.is_empty() && Pattern::wild(kind).matches(word);
+    let kinds = [(NAMING, Thing::Services), (CONFIG, Thing::Configs)];
+    kinds.into_iter().filter(|(word, _)| matches(word)).map(|(_, thing)| thing).collect()
+}
+
+impl Resource {
+    /// Parses a resource. Returns `None` if it can match no object.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (head, name) = text.split_once('/').map_or((text, None), |(head, name)| (head, Some(name)));
+        let own = Thing::ALL.into_iter().find(|thing| !thing.is_in_namespaces() && thing.word() == head);
+        if let Some((thing, name)) = own.zip(name) {
+            // These are only ever accessed as a whole, so a narrower pattern grants nothing.
+            let is_whole = matches!(thing, Thing::Members | Thing::Node | Thing::Backups | Thing::Audit);
+            let is_usable = !is_whole || Pattern::wild(name).matches("*");
+            return Self::new(vec![thing], "*", "*", if is_whole { "*" } else { name })
+                .filter(|_| is_usable && !name.is_empty());
+        }
+        let (namespace, group, kind) = split_head(head)?;
+        let (kind, name) = match name {
+            Some(name) => (kind, name),
+            None if !things_of(kind).is_empty() => (kind, expand(kind)?.1),
+            // `*orders*`: the first `*` stands for the kind and for the start of the name.
+            None => kind.find('*').map(|at| (&kind[..=at], &kind[at..]))?,
+        };
+        // Consoles of Nacos 2.x write the default namespace as blank (A-027).
+        Self::new(things_of(kind), if namespace.is_empty() { PUBLIC } else { namespace }, group, name)
+    }
+
+    fn new(things: Vec<Thing>, namespace: &str, group: &str, name: &str) -> Option<Self> {
+        // A blank `Pattern` would match everything.
+        let is_usable = !things.is_empty() && !group.is_empty() && !name.is_empty();
+        let [namespace, group, name] = [namespace, group, name].map(Pattern::wild);
+        is_usable.then_some(Self { things, namespace, group, name })
+    }
+
+    /// Returns whether it matches some objects of this kind.
+    pub(super) fn covers(&self, thing: Thing) -> bool {
+        self.things.contains(&thing)
+    }
+
+    pub(super) fn matches(&self, place: &Place<'_>) -> bool {
+        self.covers(place.thing)
+            && self.namespace.matches(place.namespace)
+            && self.group.matches(place.group)
+            && self.name.matches(place.name)
+    }
+
+    /// Returns whether it matches the namespace itself, or some services or configurations in it.
+    pub(super) fn reaches(&self, namespace: &str) -> bool {
+        let is_inside = self.things.iter().any(|thing| thing.is_in_namespaces());
+        (is_inside && self.namespace.matches(namespace))
+            || self.matches(&Place::own(Thing::Namespaces, namespace))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(resource: &str, place: &str) -> bool {
+        Resource::parse(resource).is_some_and(|resource| resource.matches(&Place::parse(place).unwrap()))
+    }
+
+    #[test]
+    fn a_wildcard_stays_within_its_part() {
+        assert!(!matches("team-a:*:config/*", "team-a:G:naming/x:config/y"));
+        assert!(!matches("*:SHOP:*", "dev:PAY:config/com:SHOP:db"));
+        assert!(!matches("*:SHOP:*", "dev:OLD:SHOP:config/db"));
+        assert!(!matches("*:SHOP:*", "dev:SHOP:OLD:config/db"));
+        assert!(!matches("*:config/*", "dev:G:naming/x:config/y"));
+        assert!(!matches("dev::config/*", "dev:G:config/a"));
+        assert!(matches("*:SHOP:*", "dev:SHOP:config/com:PAY:db"));
+        assert!(matches("dev:OLD:SHOP:*", "dev:OLD:SHOP:naming/a/b"));
+    }
+
+    #[test]
+    fn short_forms_match_what_they_match_as_one_pattern() {
+        let resources = [
+            "*",
+            "*/*",
+            "dev:*",
+            ":*",
+            "dev*:*",
+            "dev:G*",
+            "dev:G:*",
+            "*:*:*",
+            "*:config/*",
+            "*config/*",
+            "d*/app",
+            "dev:*/app*",
+            "dev:G:config*",
+            "dev:*:con*/a*",
+            "dev:*:*app*",
+            "dev:G:naming/ap*",
+            "*v:G:*/*.yaml",
+        ];
+        for resource in resources {
+            let whole =
+                if resource.starts_with(':') { format!("public{resource}") } else { resource.to_owned() };
+            for head in ["dev:G", "dev:H", "dev2:G1", "public:G"] {
+                for tail in ["config/app", "naming/app", "config/app.yaml", "naming/other"] {
+                    let place = format!("{head}:{tail}");
+                    assert_eq!(
+                        matches(resource, &place),
+                        Pattern::wild(&whole).matches(&place),
+                        "{resource} {place}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_narrow_pattern_grants_nothing_that_is_accessed_as_a_whole() {
+        for resource in ["backups/daily", "node/a*", "members/1", "audit/", "users/"] {
+            assert!(Resource::parse(resource).is_none(), "{resource}");
+        }
+        assert!(matches("backups/*", "backups") && matches("users/a-*", "users/a-1"));
+        assert!(!matches("users/a-*", "users"));
+    }
+}

@@ -1,0 +1,107 @@
+//! The login of a connection, which decides what may be pushed to it.
+//!
+//! SDKs send their token with requests only, so an idle subscriber never shows its renewed token. Usually the guard knows of the
+//! renewal ([`Guard::resume`]). If it does not, pushes are withheld and the client is asked to reconnect, which makes it subscribe
+//! again with its current token. A client whose credential was revoked is not asked: it could not register its instances again.
+
+use crate::access::Guard;
+use arc_swap::ArcSwapOption;
+use muster_core::access::{Lockout, Login, LoginEnded, Place};
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// Authentication state of one connection.
+pub(in crate::grpc) struct Session {
+    address: IpAddr,
+    guard: OnceLock<Arc<dyn Guard>>,
+    login: ArcSwapOption<Login>,
+    /// Why the client would be refused if logins were required.
+    lockout: ArcSwapOption<Lockout>,
+    missed_push: AtomicBool,
+    reconnecting: AtomicBool,
+}
+
+impl std::fmt::Debug for Session {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Session").finish_non_exhaustive()
+    }
+}
+
+impl Session {
+    pub(super) fn new(address: IpAddr) -> Self {
+        Self {
+            address,
+            guard: OnceLock::new(),
+            login: ArcSwapOption::empty(),
+            lockout: ArcSwapOption::empty(),
+            missed_push: AtomicBool::new(false),
+            reconnecting: AtomicBool::new(false),
+        }
+    }
+
+    /// Sets the guard that authenticates the connection's requests.
+    pub(in crate::grpc) fn attach(&self, guard: &Arc<dyn Guard>) {
+        self.guard.get_or_init(|| guard.clone());
+    }
+
+    /// Records the login of the latest request.
+    pub(in crate::grpc) fn log_in(&self, login: &Arc<Login>) {
+        if self.login.load().as_ref().is_none_or(|current| !Arc::ptr_eq(current, login)) {
+            self.login.store(Some(login.clone()));
+        }
+    }
+
+    fn ended(&self) -> Option<LoginEnded> {
+        let guard = self.guard.get().filter(|guard| !guard.anybody(false).clients)?;
+        guard.resume(self.login.load().as_ref()?, self.address).err()
+    }
+
+    /// Returns whether a push must be withheld because the login has ended, and remembers that it was.
+    pub(super) fn withholds(&self) -> bool {
+        let has_ended = self.ended().is_some();
+        if has_ended {
+            self.missed_push.store(true, Ordering::Relaxed);
+        }
+        has_ended
+    }
+
+    pub(super) fn may_receive(&self, place: &Place<'_>) -> bool {
+        let Some(guard) = self.guard.get() else { return true };
+        let is_allowed = guard.may_receive(self.login.load().as_deref(), self.address, place);
+        if !is_allowed {
+            self.withholds();
+        }
+        is_allowed
+    }
+
+    /// Returns true, once, when the client missed a push and can catch up by reconnecting.
+    pub(in crate::grpc) fn start_reconnect(&self) -> bool {
+        self.missed_push.load(Ordering::Relaxed)
+            && self.ended() != Some(LoginEnded::Revoked)
+            && !self.reconnecting.swap(true, Ordering::Relaxed)
+    }
+
+    /// Returns whether [`Session::start_reconnect`] returned true.
+    pub(in crate::grpc) fn is_reconnecting(&self) -> bool {
+        self.reconnecting.load(Ordering::Relaxed)
+    }
+
+    /// Replaces the lockout reason, and returns whether it changed.
+    pub(super) fn set_lockout(&self, lockout: Option<Lockout>) -> bool {
+        let current = self.lockout.load();
+        // Valid credentials do not make up for a missing permission. The guard drops that entry once it is granted.
+        let stays = lockout.is_none() && matches!(current.as_deref(), Some(Lockout::Forbidden(_)));
+        let changes = !stays && current.as_deref() != lockout.as_ref();
+        if changes {
+            self.lockout.store(lockout.map(Arc::new));
+        }
+        changes
+    }
+
+    pub(super) fn report_lockout(&self, agent: &str) {
+        if let (Some(guard), Some(lockout)) = (self.guard.get(), &*self.lockout.load()) {
+            guard.report_lockout(self.address, agent, lockout);
+        }
+    }
+}
