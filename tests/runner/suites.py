@@ -97,7 +97,7 @@ EXTENDED = [
     Suite(
         "sdks",
         "nine unmodified SDKs in five languages, and the compatibility matrix",
-        tools=SDKS,
+        tools=(*SDKS, "java-2.3"),
         tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
         before=(scenarios.clear_sdk_results,),
         after=(scenarios.compatibility_matrix,),

@@ -6,8 +6,8 @@ mod slots;
 
 pub use report::{Feature, prove};
 pub use sdk::{
-    ALL, GO_GRPC, Hears, JAVA_2, JAVA_3, JAVA_HTTP, NODE_HTTP, PYTHON_2, PYTHON_3, PYTHON_HTTP, RUST_GRPC,
-    Sdk, Transport,
+    ALL, GO_GRPC, Hears, JAVA_2, JAVA_2_3, JAVA_3, JAVA_HTTP, NODE_HTTP, PYTHON_2, PYTHON_3, PYTHON_HTTP,
+    RUST_GRPC, Sdk, Transport,
 };
 
 use crate::process::Process;
@@ -130,9 +130,15 @@ impl Client {
     /// # Panics
     /// As [`Client::start`].
     #[track_caller]
-    pub fn start_logged_in(sdks: &[&'static Sdk], port: u16, user: &str, password: &str) -> Vec<Self> {
+    pub fn start_logged_in(
+        sdks: &[&'static Sdk],
+        port: u16,
+        namespace: &str,
+        user: &str,
+        password: &str,
+    ) -> Vec<Self> {
         let login = vec![("CLIENT_USER", user.to_owned()), ("CLIENT_PASSWORD", password.to_owned())];
-        let told = |sdk: &&'static Sdk| (*sdk, at(port), "", login.clone());
+        let told = |sdk: &&'static Sdk| (*sdk, at(port), namespace, login.clone());
         Self::start_told(sdks.iter().map(told).collect())
     }
 

@@ -102,6 +102,8 @@ pub static NODE_HTTP: Sdk = Sdk::http("node-http", "nacos (Node.js)", Program::N
 pub static JAVA_HTTP: Sdk = Sdk::http("java-http", "nacos-client (Java)", Program::Java);
 /// gRPC.
 pub static JAVA_2: Sdk = Sdk::grpc("java-2", "nacos-client (Java)", Program::Java);
+/// The last line that does not log in again after a 403. Only the login tests use it.
+pub static JAVA_2_3: Sdk = Sdk::grpc("java-2.3", "nacos-client (Java)", Program::Java);
 /// gRPC with ability negotiation and fuzzy watch.
 pub static JAVA_3: Sdk = Sdk::grpc("java-3", "nacos-client (Java)", Program::Java);
 /// gRPC without ability table.

@@ -113,6 +113,8 @@ public final class Client {
             case "unsubscribe":
                 naming.unsubscribe(service, group, clusters(command), listeners.remove(subscription(command)));
                 return true;
+            case "status":
+                return naming.getServerStatus();
             case "fuzzy":
                 Differs.fuzzyWatch(naming, command.get("pattern").asText(), group, (name, change) ->
                         say(Map.of("event", "fuzzy", "service", name, "change", change)));
