@@ -10,6 +10,8 @@ use crate::instance::{KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT};
 pub const METADATA_LENGTH: usize = 1024;
 /// Longest list of cluster names, in UTF-16 units. Nacos has no such bound; a node keeps the text of every subscription.
 pub const CLUSTERS_LENGTH: usize = 4_096;
+/// Maximum length of a stored application name or user agent.
+const MAX_LABEL_BYTES: usize = 256;
 /// Largest weight. Source: Nacos `Constants.MAX_WEIGHT_VALUE`.
 pub const MAX_WEIGHT: f64 = 10_000.0;
 
@@ -73,6 +75,8 @@ const SERVICE: Limit = Limit {
     },
 };
 const CLUSTER: Limit = Limit { label: "cluster", max: 64, allowed: |text| text.bytes().all(word_or_dash) };
+/// Longer than any generated id, which clients may send back.
+const INSTANCE_ID: Limit = Limit { label: "instanceId", max: 1_024, allowed: |_| true };
 const IP: Limit = Limit { label: "ip", max: 128, allowed: |text| text.chars().all(plain) };
 
 fn word_or_dash(byte: u8) -> bool {
@@ -169,8 +173,38 @@ pub fn port(text: &str) -> Result<(), ParamProblem> {
 /// # Errors
 /// [`ParamProblem::TooLong`].
 pub fn metadata(metadata: &Metadata, max: usize) -> Result<(), ParamProblem> {
-    let total: usize = metadata.iter().map(|(key, value)| utf16_len(key) + utf16_len(value)).sum();
-    if total > max { Err(ParamProblem::TooLong { label: "Metadata", max }) } else { Ok(()) }
+    if metadata_length(metadata) > max {
+        Err(ParamProblem::TooLong { label: "Metadata", max })
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns the length of all keys and values together, in UTF-16 units.
+pub(crate) fn metadata_length(metadata: &Metadata) -> usize {
+    metadata.iter().map(|(key, value)| utf16_len(key) + utf16_len(value)).sum()
+}
+
+/// Refuses text that is too long for metadata of `max` units, before it is parsed.
+///
+/// # Errors
+/// [`ParamProblem::TooLong`].
+pub fn metadata_text(text: &str, max: usize) -> Result<(), ParamProblem> {
+    // An escaped unit takes 6 bytes, a pair adds quotes and indentation, and a heartbeat has other fields.
+    if text.len() > 32 * max + 4_096 { Err(ParamProblem::TooLong { label: "Metadata", max }) } else { Ok(()) }
+}
+
+/// Checks an instance id that a client chose.
+///
+/// # Errors
+/// [`ParamProblem::TooLong`].
+pub fn instance_id(text: &str) -> Result<(), ParamProblem> {
+    INSTANCE_ID.check(text)
+}
+
+/// Returns the part of an application name or user agent that is stored.
+pub fn truncate_label(text: &str) -> &str {
+    &text[..text.floor_char_boundary(MAX_LABEL_BYTES)]
 }
 
 /// An instance that may not be registered. Its text is Nacos's.

@@ -1,11 +1,13 @@
 //! The registry: services and their instances, checks, pushes, lookups, filters and the versions of plugins, with what HTTP and
 //! gRPC answer for them. A thin shell of tasks around the rules in `muster-core`.
 
+mod catalog;
 pub mod encoded;
 pub mod filters;
 pub mod grants;
 pub mod grpc;
 pub mod http;
+mod json;
 pub mod lists;
 pub mod lookup;
 pub mod naming;

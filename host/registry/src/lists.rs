@@ -1,6 +1,7 @@
 //! The list of one service as one reader gets it: queried, narrowed by a filter, encoded. One place for HTTP
 //! replies, UDP pushes and gRPC, so that all of them agree.
 
+use crate::catalog::Catalog;
 use crate::encoded::{Encoded, Hosts, Which, chosen};
 use crate::filters::{FilterExplained, Filters, Who};
 use crate::naming::Published;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct Lists {
     published: Arc<Published>,
+    catalog: Arc<Catalog>,
     filters: Filters,
     protection: Protection,
     status: Arc<NodeStatus>,
@@ -28,7 +30,13 @@ pub struct NotCurrent(Arc<String>);
 impl Lists {
     /// Over what is published, narrowed by `filters`.
     pub fn new(published: Arc<Published>, filters: Filters, protection: Protection) -> Self {
-        Self { published, filters, protection, status: Arc::default() }
+        let catalog = Arc::new(Catalog::new(published.clone()));
+        Self { published, catalog, filters, protection, status: Arc::default() }
+    }
+
+    /// Returns the lists of services.
+    pub(crate) fn catalog(&self) -> &Catalog {
+        &self.catalog
     }
 
     /// Of a node whose durable data may not be up to date.

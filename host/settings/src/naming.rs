@@ -3,7 +3,9 @@
 use super::health::millis;
 use super::reader::Section;
 use super::values::words;
-use muster_core::naming::{CLIENT_EXPIRY, Options, PUSH_DELAY, Protection, RECONNECT_GRACE, RESTART_HOLD};
+use muster_core::naming::{
+    CLIENT_EXPIRY, Options, PUSH_DELAY, Protection, Quotas, RECONNECT_GRACE, RESTART_HOLD,
+};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -34,6 +36,8 @@ pub struct Naming {
     pub metadata_limit: usize,
     /// What is shown when too few instances are healthy.
     pub protection: Protection,
+    /// Limits on what clients accumulate.
+    pub quotas: Quotas,
 }
 
 words!(Protection { "nacos" => Protection::Nacos, "strict" => Protection::Strict, "off" => Protection::Off });
@@ -52,6 +56,7 @@ impl Default for Naming {
             param_check: true,
             metadata_limit: 1024,
             protection: Protection::Nacos,
+            quotas: Quotas::default(),
         }
     }
 }
@@ -62,6 +67,30 @@ const CLEAN: RangeInclusive<Duration> = Duration::from_millis(100)..=DAY;
 const KEEP: RangeInclusive<Duration> = Duration::ZERO..=DAY;
 /// The connections of a member that stays down expire after [`CLIENT_EXPIRY`] in any case.
 const RECONNECT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_millis(CLIENT_EXPIRY.0);
+
+fn read_quotas(section: &mut Section<'_>) -> Quotas {
+    let default = Quotas::default();
+    let mut read = |key, default: usize| section.within(key, default, &(1..=1_000_000_000));
+    Quotas {
+        instances_per_connection: read("max-instances-per-connection", default.instances_per_connection),
+        instances_per_address: read("max-instances-per-address", default.instances_per_address),
+        subscriptions_per_connection: read(
+            "max-subscriptions-per-connection",
+            default.subscriptions_per_connection,
+        ),
+        subscriptions_per_address: read("max-subscriptions-per-address", default.subscriptions_per_address),
+        services_per_namespace: read("max-services-per-namespace", default.services_per_namespace),
+        persistent_instances_per_namespace: read(
+            "max-persistent-instances-per-namespace",
+            default.persistent_instances_per_namespace,
+        ),
+        clusters_per_service: read("max-clusters-per-service", default.clusters_per_service),
+        batch_instances: read("max-batch-instances", default.batch_instances),
+        selector_length: read("max-selector-length", default.selector_length),
+        fuzzy_patterns: read("max-fuzzy-patterns", default.fuzzy_patterns),
+        fuzzy_patterns_per_node: read("max-fuzzy-patterns-per-node", default.fuzzy_patterns_per_node),
+    }
+}
 
 impl Naming {
     pub(super) fn read(section: &mut Section<'_>) -> Self {
@@ -81,6 +110,7 @@ impl Naming {
             param_check: section.get("param-check", default.param_check),
             metadata_limit: section.within("metadata-limit", default.metadata_limit, &(0..=1024 * 1024)),
             protection: section.get("protection", default.protection),
+            quotas: read_quotas(section),
         }
     }
 
@@ -94,6 +124,7 @@ impl Naming {
             empty_service_expiry: millis(self.empty_service_expiry),
             metadata_expiry: millis(self.metadata_expiry),
             expire_instance: self.expire_instance,
+            quotas: self.quotas,
             ..Options::default()
         }
     }

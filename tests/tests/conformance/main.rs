@@ -39,6 +39,8 @@ mod limits;
 mod lookup_versions;
 mod metrics;
 mod namespaces;
+mod naming_catalog;
+mod naming_limits;
 mod operator;
 mod persistence;
 mod query;

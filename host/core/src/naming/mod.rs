@@ -4,6 +4,7 @@
 //! sit in one wheel. Every public method is one step; what it leads to is taken out with
 //! [`Naming::effects`] afterwards, and carried out before the caller is answered: a client reads its own write.
 
+mod admission;
 mod checks;
 mod distro;
 mod draft;
@@ -16,6 +17,7 @@ mod line;
 mod probe;
 mod published;
 mod push;
+mod quota;
 mod registry;
 mod remembered;
 mod resting;
@@ -32,6 +34,7 @@ pub use history::{HISTORY, History, Streak};
 pub use instances::{Instances, Iter};
 pub use probe::{ProbeLimits, ProbeState, Report};
 pub use push::{PUSH_DELAY, PUSH_RETRY};
+pub use quota::{QuotaExceeded, Quotas};
 pub use snapshot::{Judged, Protection, Query, Selected, ServiceSnapshot, Step, Threshold};
 pub use view::{Counters, Explanation, PublisherView};
 
@@ -48,6 +51,7 @@ use crate::wheel::Wheel;
 use distro::{Distro, Word};
 use probe::Probes;
 use push::{Push, Pushes};
+use quota::Resource;
 use registry::{Alarm, Publication, Registry};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -71,6 +75,8 @@ pub struct Options {
     pub expire_instance: bool,
     /// how many checks may run at once
     pub probe_limits: ProbeLimits,
+    /// limits on what clients accumulate
+    pub quotas: Quotas,
     /// numbers of the checks
     pub rules: Rules,
     /// whom checks may dial
@@ -95,6 +101,7 @@ impl Default for Options {
             metadata_expiry: Millis::from_secs(60),
             expire_instance: true,
             probe_limits: ProbeLimits::default(),
+            quotas: Quotas::default(),
             rules: Rules::default(),
             targets: Targets::default(),
             started: Millis(0),
@@ -120,6 +127,9 @@ pub enum RegisterError {
     /// a persistent instance that would be checked where this node may not dial
     #[error(transparent)]
     OffLimits(#[from] OffLimits),
+    /// the request would exceed a limit
+    #[error(transparent)]
+    Quota(#[from] QuotaExceeded),
 }
 
 /// Why a service cannot be removed.
@@ -263,9 +273,29 @@ impl Naming {
         service: &ServiceKey,
         instances: Vec<Instance>,
     ) -> Result<(), RegisterError> {
+        self.register_from(now, None, client, service, instances)
+    }
+
+    /// Registers like [`Naming::batch_register`], within the quotas of the `address` that the request came from.
+    ///
+    /// # Errors
+    /// [`RegisterError`]; nothing changed then.
+    pub fn register_from(
+        &mut self,
+        now: Millis,
+        address: Option<&str>,
+        client: &ClientId,
+        service: &ServiceKey,
+        instances: Vec<Instance>,
+    ) -> Result<(), RegisterError> {
         let service = &self.registry.own(service);
         self.admit(service, true)?;
         let former = self.registry.publication(client, service).cloned();
+        if former.is_none() {
+            self.check_service_quota(service)?;
+        }
+        let more = instances.len().max(1).saturating_sub(former.as_ref().map_or(0, Publication::weight));
+        let usage = self.check_client_quota(address, client, Resource::Instances, more)?;
         let known = former.as_ref().map_or(&[][..], |former| &former.instances);
         let ids = known.iter().rev().filter(|one| one.id.is_some());
         let ids: BTreeMap<_, _> = ids.map(|one| ((one.ip.as_str(), one.port), one)).collect();
@@ -284,7 +314,7 @@ impl Naming {
         } else {
             let (beat_due, target) =
                 former.map(|former| (former.beat_due, former.target)).unwrap_or_default();
-            let publication = Publication { beat_due, target, ..Publication::new(now, named) };
+            let publication = Publication { beat_due, target, usage, ..Publication::new(now, named) };
             let pulse = self.registry.publish(now, client, service, true, publication);
             // Without stored metadata no cluster has a checker.
             if target.is_some() || self.registry.metadata.contains_key(service) {
@@ -343,6 +373,20 @@ impl Naming {
         service: &ServiceKey,
         beat: Beat,
     ) -> Result<BeatReply, RegisterError> {
+        self.beat_from(now, None, service, beat)
+    }
+
+    /// Handles a heartbeat like [`Naming::beat`], within the quotas of the `address` that it came from.
+    ///
+    /// # Errors
+    /// As [`Naming::beat`].
+    pub fn beat_from(
+        &mut self,
+        now: Millis,
+        address: Option<&str>,
+        service: &ServiceKey,
+        beat: Beat,
+    ) -> Result<BeatReply, RegisterError> {
         let client = ClientId::address(&beat.ip, beat.port, true);
         let default = Millis(self.switches.client_beat_interval);
         let Some(publication) = self.registry.publication(&client, service) else {
@@ -350,7 +394,7 @@ impl Naming {
                 return Ok(BeatReply { known: false, interval: default });
             };
             let interval = own_interval(&instance).unwrap_or(default);
-            self.register(now, &client, service, instance)?;
+            self.register_from(now, address, &client, service, vec![instance])?;
             return Ok(BeatReply { known: true, interval });
         };
         publication.hear(now);
@@ -372,20 +416,41 @@ impl Naming {
     /// Remembers who wants to hear of a service. The first subscription, and one for other clusters, is
     /// answered with a push to that subscriber alone.
     pub fn subscribe(&mut self, now: Millis, subscription: Subscription) {
+        // Only an address has a quota.
+        let _ = self.subscribe_from(now, None, subscription);
+    }
+
+    /// Subscribes like [`Naming::subscribe`], within the quotas of the `address` that the request came from.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if a new subscription does not fit; nothing changed then.
+    pub fn subscribe_from(
+        &mut self,
+        now: Millis,
+        address: Option<&str>,
+        subscription: Subscription,
+    ) -> Result<(), QuotaExceeded> {
         let id = subscription.client.clone();
+        let mut is_new = true;
         if let Some(client) = self.registry.clients.get_mut(&id)
-            && client.subscription(&subscription.service).is_some_and(|old| **old == subscription)
+            && let Some(old) = client.subscription(&subscription.service)
         {
-            return client.hear(now);
+            is_new = false;
+            if **old == subscription {
+                client.hear(now);
+                return Ok(());
+            }
         }
+        let usage = self.check_client_quota(address, &id, Resource::Subscriptions, is_new.into())?;
         self.see(now, &id);
         let service = self.registry.own(&subscription.service);
         let subscription = Subscription { service: service.clone(), ..subscription };
         let (client, _) = self.registry.client(now, &id);
         let subscription = Arc::new(subscription);
-        client.subscribe(&subscription);
+        client.subscribe(&subscription, usage);
         self.registry.subscribers.entry(service.clone()).or_default().insert(id.clone(), subscription);
         self.pushes.one(now, self.options.push_delay, &service, &id);
+        Ok(())
     }
 
     /// Forgets a subscription.
@@ -470,6 +535,9 @@ impl Naming {
         self.admit_target(service, &instance.cluster, &instance.ip)?;
         let client = ClientId::address(&instance.ip, instance.port, false);
         let known = self.registry.publication(&client, service).and_then(|p| p.instances.first().cloned());
+        if known.is_none() {
+            self.check_persistent_quota(service)?;
+        }
         self.with_id(now, service, Instance { ephemeral: false, ..instance }, known.as_ref())
     }
 
@@ -623,7 +691,9 @@ impl Naming {
     }
 
     fn drop_service(&mut self, service: &ServiceKey) {
-        self.registry.services.remove(service);
+        if self.registry.services.remove(service).is_some() {
+            self.registry.usage.namespace_mut(service.namespace()).services -= 1;
+        }
         self.registry.empty.remove(service);
         self.checks.remove(service);
         if self.registry.remembered.has(service) {

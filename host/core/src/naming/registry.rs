@@ -3,6 +3,7 @@
 use super::draft::{Draft, Overlays, seen};
 use super::effect::{Subscription, TargetId};
 use super::published::Published;
+use super::quota::{Resource, Usage, UsageTable};
 use super::remembered::Remembered;
 use super::services::Services;
 use super::snapshot::ServiceSnapshot;
@@ -11,6 +12,7 @@ use crate::instance::Instance;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::cmp::Reverse;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, Hash};
 use std::num::NonZeroU64;
@@ -78,6 +80,8 @@ pub(super) struct Publication {
     /// Of several publications of one instance, the one with the highest is listed. In a cluster it is the stamp of the
     /// publication's version, so all members agree.
     pub precedence: u64,
+    /// The address or connection that it is charged to; none if another member accepted it, or if it is persistent.
+    pub usage: Option<Arc<Usage>>,
 }
 
 /// See [`Publication::pulse`].
@@ -91,7 +95,12 @@ pub(super) struct Pulse {
 impl Publication {
     pub(super) fn new(now: Millis, instances: Vec<Arc<Instance>>) -> Self {
         let (instances, beat) = (instances.into(), Sign::new(now, Heard::Here));
-        Self { instances, beat, beat_due: Alarm::default(), target: None, precedence: 0 }
+        Self { instances, beat, beat_due: Alarm::default(), target: None, precedence: 0, usage: None }
+    }
+
+    /// Returns the number of instances that it is charged as. An empty batch takes memory, too.
+    pub(super) fn weight(&self) -> usize {
+        self.instances.len().max(1)
     }
 
     /// What its beat timer goes by; none without an instance.
@@ -169,7 +178,14 @@ pub(super) struct Client {
     pub services: Services,
     /// none where there are none: few of those that publish have any
     #[expect(clippy::box_collection, reason = "without the box each client would have the size of a map")]
-    subscriptions: Option<Box<BTreeMap<ServiceKey, Arc<Subscription>>>>,
+    subscriptions: Option<Box<BTreeMap<ServiceKey, ChargedSubscription>>>,
+}
+
+/// A subscription, and the address or connection that it is charged to.
+#[derive(Debug)]
+struct ChargedSubscription {
+    subscription: Arc<Subscription>,
+    usage: Option<Arc<Usage>>,
 }
 
 impl Client {
@@ -180,22 +196,32 @@ impl Client {
 
     /// What it subscribed to.
     pub(super) fn subscriptions(&self) -> impl Iterator<Item = &Arc<Subscription>> {
-        self.subscriptions.iter().flat_map(|all| all.values())
+        self.subscriptions.iter().flat_map(|all| all.values()).map(|one| &one.subscription)
     }
 
     pub(super) fn subscription(&self, service: &ServiceKey) -> Option<&Arc<Subscription>> {
-        self.subscriptions.as_ref()?.get(service)
+        self.subscriptions.as_ref()?.get(service).map(|one| &one.subscription)
     }
 
-    /// Subscribes, in place of what it had for this service.
-    pub(super) fn subscribe(&mut self, subscription: &Arc<Subscription>) {
+    /// Subscribes, in place of what it had for this service. A new subscription is charged to `usage`.
+    pub(super) fn subscribe(&mut self, subscription: &Arc<Subscription>, usage: Option<Arc<Usage>>) {
         let all = self.subscriptions.get_or_insert_default();
-        all.insert(subscription.service.clone(), subscription.clone());
+        if let Some(known) = all.get_mut(&subscription.service) {
+            known.subscription = subscription.clone();
+            return;
+        }
+        if let Some(usage) = &usage {
+            usage.adjust(Resource::Subscriptions, 0, 1);
+        }
+        all.insert(
+            subscription.service.clone(),
+            ChargedSubscription { subscription: subscription.clone(), usage },
+        );
     }
 
     pub(super) fn unsubscribe(&mut self, service: &ServiceKey) {
-        if let Some(all) = &mut self.subscriptions {
-            all.remove(service);
+        if let Some(usage) = self.subscriptions.as_mut().and_then(|all| all.remove(service)?.usage) {
+            usage.adjust(Resource::Subscriptions, 1, 0);
         }
         self.subscriptions.take_if(|all| all.is_empty());
     }
@@ -218,6 +244,8 @@ pub(super) struct Registry {
     pub empty: HashSet<ServiceKey>,
     /// instances that are shown without being registered
     pub remembered: Remembered,
+    /// what counts against the quotas
+    pub usage: UsageTable,
 }
 
 fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
@@ -226,11 +254,34 @@ fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
     }
 }
 
+/// Stores `new` and returns the former publication. The charge stays with the first payer, so that neither another address
+/// nor a copy from another member frees it.
+fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publication) -> Option<Publication> {
+    let mut charged = 0;
+    if let Entry::Occupied(former) = &entry
+        && let Some(usage) = &former.get().usage
+    {
+        charged = former.get().weight();
+        new.usage = Some(usage.clone());
+    }
+    if let Some(usage) = &new.usage {
+        usage.adjust(Resource::Instances, charged, new.weight());
+    }
+    match entry {
+        Entry::Occupied(mut former) => Some(former.insert(new)),
+        Entry::Vacant(empty) => {
+            empty.insert(new);
+            None
+        }
+    }
+}
+
 impl Registry {
     /// The service, made now if it is new.
     pub(super) fn service(&mut self, now: Millis, key: &ServiceKey, ephemeral: bool) -> &mut Service {
         if !self.services.contains_key(key) {
             self.empty.insert(key.clone());
+            self.usage.namespace_mut(key.namespace()).services += 1;
         }
         self.services.entry(key.clone()).or_insert_with(|| Service {
             ephemeral,
@@ -274,6 +325,7 @@ impl Registry {
 
     /// Gives back the room of what has gone, once most of it is unused.
     pub(super) fn give_back(&mut self) {
+        self.usage.prune();
         shrink(&mut self.clients);
         shrink(&mut self.services);
         shrink(&mut self.subscribers);
@@ -307,7 +359,10 @@ impl Registry {
             publication.instances.iter_mut().filter_map(Arc::get_mut).for_each(|new| new.share(other));
         }
         let (new, pulse) = (publication.instances.clone(), publication.pulse());
-        let former = service.publications.insert(id.clone(), publication);
+        let former = replace_publication(service.publications.entry(id.clone()), publication);
+        if former.is_none() && !id.is_ephemeral() {
+            self.usage.namespace_mut(key.namespace()).persistent_instances += 1;
+        }
         service.follow(&twins, &[], overlays);
         service.follow(former.as_ref().map_or(&[], |former| &former.instances), &new, overlays);
         let (client, is_new) = self.client(now, id);
@@ -321,6 +376,12 @@ impl Registry {
     pub(super) fn unpublish(&mut self, now: Millis, id: &ClientId, key: &ServiceKey) -> Option<Publication> {
         let service = self.services.get_mut(key)?;
         let former = service.publications.remove(id)?;
+        if let Some(usage) = &former.usage {
+            usage.adjust(Resource::Instances, former.weight(), 0);
+        }
+        if !id.is_ephemeral() {
+            self.usage.namespace_mut(key.namespace()).persistent_instances -= 1;
+        }
         shrink(&mut service.publications);
         service.follow(&former.instances, &[], self.overlays.get(key));
         if service.publications.is_empty() {

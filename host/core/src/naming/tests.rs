@@ -13,6 +13,7 @@ mod ephemeral_checks;
 mod flapping;
 mod off_limits;
 mod precedence;
+mod quotas;
 mod remembered;
 mod resting;
 mod warnings;

@@ -147,6 +147,22 @@ impl Naming {
         self.registry.clients.keys().cloned().collect()
     }
 
+    /// Returns the clients that publish in, or subscribe to, a service for which `is_visible` holds. A client is repeated for
+    /// each such service.
+    pub fn clients_of(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Vec<ClientId> {
+        let services = self.registry.services.iter().filter(|(key, _)| is_visible(key));
+        let subscribed = self.registry.subscribers.iter().filter(|(key, _)| is_visible(key));
+        let publishers = services.flat_map(|(_, service)| service.publications.keys());
+        publishers.chain(subscribed.flat_map(|(_, all)| all.keys())).cloned().collect()
+    }
+
+    /// Returns whether a client publishes in, or subscribes to, a service for which `is_visible` holds.
+    pub fn is_client_of(&self, id: &ClientId, is_visible: impl Fn(&ServiceKey) -> bool) -> bool {
+        self.registry.clients.get(id).is_some_and(|client| {
+            client.services.iter().chain(client.subscriptions().map(|one| &one.service)).any(is_visible)
+        })
+    }
+
     /// When a client last spoke; none when there is no such client.
     pub fn last_seen(&self, client: &ClientId) -> Option<Millis> {
         self.registry.clients.get(client).map(|client| client.seen.at())

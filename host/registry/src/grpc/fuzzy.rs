@@ -1,20 +1,21 @@
 //! Fuzzy watch of 3.x clients: which services a pattern matches, what a watcher does not know yet, and when
 //! its initial set is complete. Source: Nacos `NamingFuzzyWatchContextService`, `…SyncNotifier`.
 
+mod budget;
 mod pattern;
 
 pub(super) use pattern::service_of;
 
 use arcstr::ArcStr;
+use budget::{Admission, OwnedPattern};
 use muster_core::fuzzy::Pattern;
+use muster_core::naming::Quotas;
 use muster_core::{Millis, ServiceKey};
 use pattern::service_key;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Distinct patterns on one node. Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.count`.
-pub(super) const MAX_PATTERNS: usize = 20;
 /// Services that one pattern may match. Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.match.service.count`.
 pub(super) const MAX_MATCHES: usize = 500;
 /// Longest service key that is remembered as missing, bytes.
@@ -124,7 +125,7 @@ pub(super) type Addressed = (ArcStr, Arc<WatchMessage>);
 /// Who watches what. Time is an argument; what is due is taken out with [`Watches::due`].
 #[derive(Debug, Default)]
 pub(super) struct Watches {
-    patterns: BTreeMap<ArcStr, Pattern>,
+    patterns: BTreeMap<ArcStr, OwnedPattern>,
     watchers: BTreeMap<WatcherId, Watcher>,
     /// messages that failed or wait
     timers: BTreeMap<(Millis, u64), Addressed>,
@@ -158,19 +159,36 @@ impl Watches {
         Self { held_until: until + AFTER_HOLD, ..Self::default() }
     }
 
-    /// Connection `id` watches `pattern` from now on; false when there are too many patterns. To be followed by
-    /// [`Watches::compare`] with services that were looked up after this, so that nothing is missed in between.
-    pub(super) fn watch(&mut self, id: &ArcStr, pattern: Pattern, initializing: bool) -> bool {
-        if !self.patterns.contains_key(pattern.text()) && self.patterns.len() >= MAX_PATTERNS {
-            self.drop_unused();
-            if self.patterns.len() >= MAX_PATTERNS {
-                return false;
-            }
-        }
+    /// Starts a watch of connection `id`. Call [`Watches::compare`] next, with services that were looked up after this call, so
+    /// that nothing is missed in between.
+    ///
+    /// Returns the connections that lost a watch to make room for this one; none if there are too many patterns.
+    pub(super) fn watch(
+        &mut self,
+        id: &ArcStr,
+        user: Option<&str>,
+        pattern: Pattern,
+        initializing: bool,
+        quotas: &Quotas,
+    ) -> Option<Vec<ArcStr>> {
         let text = pattern.text().clone();
-        self.patterns.insert(text.clone(), pattern);
+        let mut displaced = Vec::new();
+        if !self.patterns.contains_key(&text) {
+            let new = OwnedPattern { pattern, user: user.map(ArcStr::from) };
+            match budget::admit(&self.patterns, &new, quotas) {
+                Admission::Accept => {}
+                Admission::Replace(old) => {
+                    self.patterns.remove(&old);
+                    displaced.extend(
+                        self.watchers.extract_if(.., |(_, text), _| *text == old).map(|((id, _), _)| id),
+                    );
+                }
+                Admission::Refuse => return None,
+            }
+            self.patterns.insert(text.clone(), new);
+        }
         self.watchers.insert((id.clone(), text), Watcher { initializing, open: 0 });
-        true
+        Some(displaced)
     }
 
     /// What the watcher has to be told that knows the services `received`, where there are `services`.
@@ -267,8 +285,13 @@ impl Watches {
 
     /// A service got its first publisher, or lost its last one: who has to hear of it.
     pub(super) fn changed(&self, service: &ServiceKey, added: bool) -> Vec<Addressed> {
-        let matching: BTreeSet<&ArcStr> =
-            self.patterns.values().filter(|pattern| fits(pattern, service)).map(Pattern::text).collect();
+        let matching: BTreeSet<&ArcStr> = self
+            .patterns
+            .values()
+            .map(|owned| &owned.pattern)
+            .filter(|pattern| fits(pattern, service))
+            .map(Pattern::text)
+            .collect();
         if matching.is_empty() {
             return Vec::new();
         }

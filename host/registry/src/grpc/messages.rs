@@ -3,40 +3,46 @@
 use muster_core::{Instance, Metadata, ServiceKey};
 use muster_protocols::grpc::lenient;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 
-/// Fields that naming requests share.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct ServiceRef {
-    #[serde(deserialize_with = "lenient::text")]
-    pub namespace: String,
-    #[serde(deserialize_with = "lenient::text")]
-    pub service_name: String,
-    #[serde(deserialize_with = "lenient::text")]
-    pub group_name: String,
-}
-
-impl ServiceRef {
-    /// The service; a grouped name is split, blank namespace and group take their defaults.
-    pub(super) fn key(&self) -> ServiceKey {
-        match muster_core::ids::split_grouped(&self.service_name) {
-            Some(_) => ServiceKey::from_grouped(&self.namespace, &self.service_name),
-            None => ServiceKey::new(&self.namespace, &self.group_name, &self.service_name),
+/// Declares a request about one service. `#[serde(flatten)]` would copy all unknown fields into a tree of 16 times their size.
+macro_rules! service_request {
+    ($(#[$attribute:meta])* struct $name:ident { $($fields:tt)* }) => {
+        $(#[$attribute])*
+        #[derive(Debug, Default, Deserialize)]
+        #[serde(rename_all = "camelCase", default)]
+        pub(super) struct $name {
+            #[serde(deserialize_with = "lenient::text")]
+            namespace: String,
+            #[serde(deserialize_with = "lenient::text")]
+            service_name: String,
+            #[serde(deserialize_with = "lenient::text")]
+            group_name: String,
+            $($fields)*
         }
-    }
+
+        impl $name {
+            /// The service; a grouped name is split, blank namespace and group take their defaults.
+            pub(super) fn key(&self) -> ServiceKey {
+                match muster_core::ids::split_grouped(&self.service_name) {
+                    Some(_) => ServiceKey::from_grouped(&self.namespace, &self.service_name),
+                    None => ServiceKey::new(&self.namespace, &self.group_name, &self.service_name),
+                }
+            }
+        }
+    };
 }
 
-/// `InstanceRequest`, `PersistentInstanceRequest`, `BatchInstanceRequest`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct InstanceRequest {
-    #[serde(flatten)]
-    pub service: ServiceRef,
-    #[serde(rename = "type", deserialize_with = "lenient::text")]
-    pub kind: String,
-    pub instance: Option<InstanceBody>,
-    pub instances: Option<Vec<InstanceBody>>,
+service_request! {
+    /// `InstanceRequest`, `PersistentInstanceRequest`, `BatchInstanceRequest`.
+    struct InstanceRequest {
+        #[serde(rename = "type", deserialize_with = "lenient::text")]
+        pub kind: String,
+        pub instance: Option<InstanceBody>,
+        /// parsed once their number is checked
+        pub instances: Option<Box<RawValue>>,
+    }
 }
 
 /// An instance as clients send it. Computed fields are ignored (N026).
@@ -95,30 +101,26 @@ impl InstanceBody {
     }
 }
 
-/// `SubscribeServiceRequest`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct SubscribeRequest {
-    #[serde(flatten)]
-    pub service: ServiceRef,
-    #[serde(deserialize_with = "lenient::flag")]
-    pub subscribe: bool,
-    #[serde(deserialize_with = "lenient::text")]
-    pub clusters: String,
+service_request! {
+    /// `SubscribeServiceRequest`.
+    struct SubscribeRequest {
+        #[serde(deserialize_with = "lenient::flag")]
+        pub subscribe: bool,
+        #[serde(deserialize_with = "lenient::text")]
+        pub clusters: String,
+    }
 }
 
-/// `ServiceQueryRequest`; Python spells the flag `healthOnly`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct QueryRequest {
-    #[serde(flatten)]
-    pub service: ServiceRef,
-    #[serde(deserialize_with = "lenient::text")]
-    pub cluster: String,
-    #[serde(rename = "healthyOnly", deserialize_with = "lenient::flag")]
-    pub healthy_only: bool,
-    #[serde(rename = "healthOnly", deserialize_with = "lenient::flag")]
-    pub health_only: bool,
+service_request! {
+    /// `ServiceQueryRequest`; Python spells the flag `healthOnly`.
+    struct QueryRequest {
+        #[serde(deserialize_with = "lenient::text")]
+        pub cluster: String,
+        #[serde(deserialize_with = "lenient::flag")]
+        pub healthy_only: bool,
+        #[serde(deserialize_with = "lenient::flag")]
+        pub health_only: bool,
+    }
 }
 
 /// `ServiceListRequest`.
@@ -166,7 +168,7 @@ mod tests {
             "instance":{"instanceId":null,"ip":"10.0.0.5","port":8080,"weight":2,"clusterName":null,
             "metadata":null,"instanceHeartBeatInterval":1,"instanceIdGenerator":"simple"}}"#;
         let request: InstanceRequest = serde_json::from_str(text).unwrap();
-        assert_eq!(request.service.key(), ServiceKey::new("public", "G", "orders"));
+        assert_eq!(request.key(), ServiceKey::new("public", "G", "orders"));
         let instance = request.instance.unwrap().instance().unwrap();
         assert_eq!(instance, Instance { weight: 2.0, ..Instance::new("10.0.0.5", 8080) });
     }

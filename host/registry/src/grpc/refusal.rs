@@ -1,9 +1,10 @@
 //! What the registry refuses with, and in which form.
 
+use crate::catalog::SearchError;
 use crate::lists::NotCurrent;
 use crate::naming::{NamingError, WriteError};
 use muster_base::incident::incident;
-use muster_core::naming::RegisterError;
+use muster_core::naming::{QuotaExceeded, RegisterError};
 use muster_core::validate;
 use muster_protocols::grpc::{Failure, Refusal, codes};
 
@@ -19,6 +20,18 @@ impl From<NamingError> for Refusal {
 impl From<NotCurrent> for Refusal {
     fn from(error: NotCurrent) -> Self {
         Self::Error(Failure::coded(codes::FAIL, error.to_string()))
+    }
+}
+
+impl From<SearchError> for Refusal {
+    fn from(error: SearchError) -> Self {
+        Self::Error(match error {
+            SearchError::Pattern(_) => Failure::coded(codes::INVALID, error.to_string()),
+            SearchError::Busy(_) | SearchError::TimedOut => {
+                Failure::coded(codes::OVER_THRESHOLD, error.to_string())
+            }
+            SearchError::Failed(error) => Failure::coded(codes::FAIL, incident(&error)),
+        })
     }
 }
 
@@ -45,8 +58,15 @@ pub(super) fn not_registered(error: &RegisterError) -> Refusal {
             Failure::unchecked(codes::INVALID, error)
         }
         RegisterError::UnknownIdGenerator(_) => Failure::coded(codes::FAIL, error.to_string()),
-        RegisterError::OffLimits(_) => Failure::coded(codes::INVALID, error.to_string()),
+        RegisterError::OffLimits(_) | RegisterError::Quota(_) => {
+            Failure::coded(codes::INVALID, error.to_string())
+        }
     })
+}
+
+/// A request that would exceed a limit.
+pub(super) fn over_quota(error: QuotaExceeded) -> Refusal {
+    not_registered(&error.into())
 }
 
 /// An instance that cannot be registered.

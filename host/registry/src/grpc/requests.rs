@@ -1,12 +1,14 @@
 //! Requests of SDKs about services. Source: Nacos `…naming.remote.rpc.handler`.
 
 use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
-use super::refusal::{not_registered, unfit};
+use super::refusal::{not_registered, over_quota, unfit};
 use super::{Services, client};
-use muster_core::access::Action;
+use crate::catalog::{Caller, Search};
+use crate::json;
 use muster_core::naming::Subscription;
 use muster_core::{Instance, ServiceKey, validate};
 use muster_protocols::grpc::{Ask, Connection, Failure, Outcome, Refusal, codes};
+use muster_protocols::http::Page;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -57,6 +59,7 @@ fn checked_instance(services: &Services, body: &InstanceBody) -> Result<Instance
     let instance = body.instance().ok_or(validate::ParamProblem::Port)?;
     if services.options.limits.check {
         validate::ip(&instance.ip)?;
+        validate::instance_id(&body.instance_id)?;
         validate::clusters(&instance.cluster)?;
         validate::metadata(&instance.metadata, services.options.limits.metadata_length)?;
     }
@@ -68,7 +71,7 @@ async fn instance(
     request: &InstanceRequest,
     persistent: bool,
 ) -> Result<&'static str, Refusal> {
-    let (services, connection, key) = (ask.app, ask.connection, request.service.key());
+    let (services, connection, key) = (ask.app, ask.connection, request.key());
     ask.allow(&key)?;
     let key = checked(services, key)?;
     let instance = request.instance.as_ref().map(|body| checked_instance(services, body)).transpose()?;
@@ -79,7 +82,10 @@ async fn instance(
             let instance = needed(instance)?;
             validate::instance(&instance.cluster, &instance.metadata).map_err(unfit)?;
             if persistent {
-                services.naming.register(key, Instance { ephemeral: false, ..instance }).await?;
+                services
+                    .naming
+                    .register(connection.ip.to_string(), key, Instance { ephemeral: false, ..instance })
+                    .await?;
             } else {
                 publish(services, connection, key, vec![instance]).await?;
             }
@@ -105,12 +111,17 @@ fn unsupported(kind: &str) -> Refusal {
 /// `BatchInstanceRequest`.
 pub(super) async fn batch(ask: &Ask<'_, Services>, request: InstanceRequest) -> Outcome {
     let services = ask.app;
-    let key = checked(services, request.service.key())?;
+    let key = checked(services, request.key())?;
     ask.allow(&key)?;
     if request.kind != BATCH_REGISTER {
         return Err(unsupported(&request.kind));
     }
-    let instances = request.instances.as_deref().unwrap_or_default();
+    let quotas = &services.options.limits.quotas;
+    let array = request.instances.as_deref().map_or("[]", |array| array.get());
+    let (elements, count) = json::elements(array, quotas.batch_instances)?;
+    quotas.check_batch(count).map_err(over_quota)?;
+    let instances = elements.iter().map(|element| serde_json::from_str(element.get()));
+    let instances = instances.collect::<Result<Vec<InstanceBody>, _>>()?;
     if instances.iter().any(|body| !body.ephemeral) {
         return Err(Failure::coded(codes::INVALID, "a batch holds ephemeral instances only").into());
     }
@@ -126,9 +137,9 @@ async fn publish(
     key: ServiceKey,
     instances: Vec<Instance>,
 ) -> Result<(), Refusal> {
-    let client = client(connection);
+    let (client, address) = (client(connection), connection.ip.clone());
     let result = services.naming.step(move |naming, now| {
-        naming.last_seen(&client).map(|_| naming.batch_register(now, &client, &key, instances))
+        naming.last_seen(&client).map(|_| naming.register_from(now, Some(&address), &client, &key, instances))
     });
     match result.await? {
         Some(result) => result.map_err(|error| not_registered(&error)),
@@ -159,9 +170,9 @@ fn disconnected(connection: &Connection, what: &str) -> Failure {
 /// `SubscribeServiceRequest`.
 pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest) -> Outcome {
     let (services, connection) = (ask.app, ask.connection);
-    let app = ask.request.header("app").filter(|app| !app.is_empty());
+    let app = ask.request.header("app").filter(|app| !app.is_empty()).map(validate::truncate_label);
     let app = app.map_or_else(|| connection.setup().map(|s| s.app.clone()).unwrap_or_default(), Into::into);
-    let key = checked(services, request.service.key())?;
+    let key = checked(services, request.key())?;
     ask.allow(&key)?;
     if services.options.limits.check {
         validate::clusters(&request.clusters)?;
@@ -179,17 +190,17 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
         app,
     };
     let service = key.clone();
-    let wanted = request.subscribe;
+    let (wanted, address) = (request.subscribe, connection.ip.clone());
     let known = services.naming.step(move |naming, now| {
         let known = naming.last_seen(&client).is_some();
         match (known, wanted) {
-            (true, true) => naming.subscribe(now, subscription),
+            (true, true) => naming.subscribe_from(now, Some(&address), subscription)?,
             (_, false) => naming.unsubscribe(&client, &service),
             (false, true) => {}
         }
-        known
+        Ok(known)
     });
-    if !known.await? && wanted {
+    if !known.await?.map_err(over_quota)? && wanted {
         return Err(disconnected(connection, "subscribe service").into());
     }
     service_info(ask, &key, &request.clusters, false).await
@@ -197,7 +208,7 @@ pub(super) async fn subscribe(ask: &Ask<'_, Services>, request: SubscribeRequest
 
 /// `ServiceQueryRequest`.
 pub(super) async fn query(ask: &Ask<'_, Services>, request: QueryRequest) -> Outcome {
-    let key = checked(ask.app, request.service.key())?;
+    let key = checked(ask.app, request.key())?;
     ask.allow(&key)?;
     if ask.app.options.limits.check {
         validate::clusters(&request.cluster)?;
@@ -230,15 +241,12 @@ pub(super) async fn list(ask: &Ask<'_, Services>, request: ListRequest) -> Outco
         validate::namespace(scope.namespace())?;
         validate::group(scope.group())?;
     }
-    let all = ask.app.naming.published().of_namespace(scope.namespace());
-    let names: Vec<&str> = all
-        .iter()
-        .map(|s| &s.snapshot.key)
-        .filter(|k| k.group() == scope.group() && ask.who.may(Action::Read, &(*k).into()))
-        .map(ServiceKey::name)
-        .collect();
+    let number = usize::try_from(request.page_no).unwrap_or(1);
     let size = usize::try_from(request.page_size).unwrap_or(0).min(LONGEST_PAGE);
-    let skip = usize::try_from(request.page_no.max(1) - 1).unwrap_or(0).saturating_mul(size);
-    let page = names.iter().skip(skip).take(size).map(|name| (*name).to_owned());
-    Ok(ask.reply(Names { count: names.len(), service_names: page.collect() }))
+    let (namespace, group) = (Some(scope.namespace().to_owned()), Some(scope.group().to_owned()));
+    let search = Search { namespace, group, ..Search::default() };
+    let caller = Caller { who: ask.who.clone(), address: ask.connection.ip.to_string() };
+    let found = ask.app.lists.catalog().find(&caller, search, Page { number, size }).await?;
+    let service_names = found.keys.iter().map(|key| key.name().to_owned()).collect();
+    Ok(ask.reply(Names { count: found.total, service_names }))
 }

@@ -67,15 +67,28 @@ pub(super) async fn watch(ask: &Ask<'_, Services>, request: WatchRequest) -> Out
     let failure = |error_code, message: &str| {
         Failure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind).into()
     };
-    if !services.watches().watch(&connection.id, pattern.clone(), request.initializing) {
-        return Ok(failure(50310, "fuzzy watch pattern over limit"));
+    let quotas = &services.options.limits.quotas;
+    let displaced = services.watches().watch(
+        &connection.id,
+        ask.who.name(),
+        pattern.clone(),
+        request.initializing,
+        quotas,
+    );
+    let Some(displaced) = displaced else { return Ok(failure(50310, "fuzzy watch pattern over limit")) };
+    // The protocol cannot end a watch. A client that reconnects asks for it again, and gets the refusal.
+    for other in displaced.iter().filter_map(|id| services.server.connection(id)) {
+        tracing::warn!(
+            connection = &*other.id,
+            "connection closed: its user has the most fuzzy watch patterns on a full node"
+        );
+        other.close.cancel();
     }
-    let all = services.naming.published().all();
-    let alive = all.iter().filter(|s| !s.snapshot.instances.is_empty()).map(|s| &s.snapshot.key);
+    let alive = services.naming.published().index(pattern.place(Thing::Services).namespace).with_instances;
     let now = services.clock.now();
     let nothing = std::collections::BTreeSet::new();
     let received = request.received_group_keys.as_ref().unwrap_or(&nothing);
-    let watched = services.watches().compare(now, &connection.id, &pattern, received, alive);
+    let watched = services.watches().compare(now, &connection.id, &pattern, received, alive.iter());
     if services.server.connection(&connection.id).is_none() {
         // It ended meanwhile, perhaps before there was a watch to forget.
         services.watches().forget(&connection.id);

@@ -7,15 +7,16 @@ pub(crate) use muster_protocols::http::{page, required_page};
 
 use super::lenient::{Number, Text};
 use super::params::Spelling;
-use super::problems::{no_selector, unfit};
+use super::problems::{no_selector, over_quota, unfit};
 use super::router::Version;
+use crate::json;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, ServiceKey, split_grouped};
 use muster_core::instance::{Instance, Metadata};
 use muster_core::naming::Beat;
 use muster_core::service::{Selector, SelectorError};
 use muster_core::validate;
 use serde::{Deserialize, Deserializer};
-use std::borrow::Cow;
+use std::collections::HashSet;
 
 /// The service a request is about: `serviceName`, with the group in it or in `groupName`.
 ///
@@ -178,12 +179,10 @@ impl<'de> Deserialize<'de> for MetadataJson {
 /// The JSON of a beat. Everything else that old clients send is ignored.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct BeatJson<'a> {
-    #[serde(borrow)]
-    ip: Option<Cow<'a, str>>,
+struct BeatJson {
+    ip: Option<Text>,
     port: Option<Number>,
-    #[serde(borrow)]
-    cluster: Option<Cow<'a, str>>,
+    cluster: Option<Text>,
     weight: Option<Number>,
     metadata: Option<MetadataJson>,
 }
@@ -197,14 +196,14 @@ pub(crate) fn beat(call: &Call<'_>) -> Result<Beat, ApiError> {
         let (ip, port) = address(call)?;
         return Ok(Beat { ip: ip.to_owned(), port, full: None });
     };
-    let json: BeatJson<'_> = serde_json::from_str(text)
-        .map_err(|error| ApiError::illegal(format!("beat is malformed: {error}")))?;
+    let json =
+        json::object(text).map_err(|error| ApiError::illegal(format!("beat is malformed: {error}")))?;
     beat_of(call, json)
 }
 
-fn beat_of(call: &Call<'_>, json: BeatJson<'_>) -> Result<Beat, ApiError> {
-    let given = |text: &Option<Cow<'_, str>>| {
-        text.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
+fn beat_of(call: &Call<'_>, json: BeatJson) -> Result<Beat, ApiError> {
+    let given = |text: &Option<Text>| {
+        text.as_ref().map(|text| text.0.trim()).filter(|text| !text.is_empty()).map(str::to_owned)
     };
     let ip = match given(&json.ip) {
         Some(ip) => ip,
@@ -254,6 +253,7 @@ pub(crate) struct ServiceForm {
 /// # Errors
 /// What is missing or malformed.
 pub(crate) fn service_form(call: &Call<'_>, service: ServiceKey) -> Result<ServiceForm, ApiError> {
+    call.app.limits.quotas.check_selector(call.params.or("selector", "")).map_err(over_quota)?;
     Ok(ServiceForm {
         service,
         protect_threshold: threshold(call)?.unwrap_or(0.0),
@@ -302,26 +302,39 @@ pub(crate) fn selector(text: Option<&str>) -> Result<Selector, ApiError> {
 }
 
 fn read_selector(text: &str) -> Option<SelectorJson> {
-    serde_json::from_str(text).ok()
+    json::object(text).ok()
 }
 
 /// An instance named in a batch.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct BatchEntry {
-    /// address
-    pub(crate) ip: String,
-    /// port
-    pub(crate) port: Number,
-    /// cluster, `DEFAULT` when it is not given
-    #[serde(default, alias = "cluster")]
-    pub(crate) cluster_name: Option<String>,
+struct BatchEntry {
+    ip: Text,
+    port: Number,
+    cluster_name: Option<Text>,
+    cluster: Option<Text>,
 }
 
-/// `instances` of a batch; none stands for all of the service.
-pub(crate) fn batch_entries(call: &Call<'_>) -> Option<Vec<BatchEntry>> {
-    let entries: Vec<BatchEntry> = serde_json::from_str(call.params.get("instances")?).ok()?;
-    (!entries.is_empty()).then_some(entries)
+/// Returns ip, port and cluster of the `instances` of a batch. An empty set stands for all of the service.
+///
+/// # Errors
+/// Too many, or malformed. Nacos edits all instances of the service then.
+pub(crate) fn batch_entries(call: &Call<'_>) -> Result<HashSet<(String, u16, String)>, ApiError> {
+    let Some(text) = call.params.get("instances").filter(|text| *text != "null") else {
+        return Ok(HashSet::new());
+    };
+    let malformed = |error| {
+        ApiError::illegal(format!("instances must be a JSON array of objects with ip and port: {error}"))
+    };
+    let quotas = &call.app.limits.quotas;
+    let (entries, count) = json::elements(text, quotas.batch_instances).map_err(malformed)?;
+    quotas.check_batch(count).map_err(over_quota)?;
+    let read = |entry: &serde_json::value::RawValue| {
+        let BatchEntry { ip, port, cluster_name, cluster } = json::object(entry.get()).map_err(malformed)?;
+        let cluster = cluster_name.or(cluster).map(|name| name.0).filter(|name| !name.is_empty());
+        Ok((ip.0, port.as_port()?, cluster.unwrap_or_else(|| DEFAULT_CLUSTER.to_owned())))
+    };
+    entries.into_iter().map(read).collect()
 }
 
 #[cfg(test)]
@@ -372,12 +385,12 @@ mod tests {
 
     #[test]
     fn beats_of_every_client_are_understood() {
-        let node: BeatJson<'_> =
+        let node: BeatJson =
             serde_json::from_str(r#"{"ip":"10.0.0.5","port":"8080","weight":1,"load":null,"stopped":false}"#)
                 .unwrap();
         assert_eq!(node.port.unwrap().as_port().unwrap(), 8080);
         assert_eq!(node.weight.unwrap().0, 1.0);
-        let bad: BeatJson<'_> = serde_json::from_str(r#"{"port":70000}"#).unwrap();
+        let bad: BeatJson = serde_json::from_str(r#"{"port":70000}"#).unwrap();
         assert!(bad.port.unwrap().as_port().is_err());
     }
 }

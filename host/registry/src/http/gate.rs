@@ -93,9 +93,10 @@ fn limits(params: &Params<'_>, applied: &Limits) -> Result<(), ParamProblem> {
         "serviceName" => service_name(value),
         "groupName" => validate::group(value),
         "clusterName" | "cluster" | "clusters" => validate::clusters(value),
-        "ip" => validate::ip(value),
+        "ip" | "clientIP" => validate::ip(value),
         "port" => validate::port(value),
         "metadata" => metadata(value, applied.metadata_length),
+        "beat" => validate::metadata_text(value, applied.metadata_length),
         _ => Ok(()),
     })
 }
@@ -112,6 +113,7 @@ fn metadata(value: &str, max: usize) -> Result<(), ParamProblem> {
     if value.len() <= max {
         return Ok(());
     }
+    validate::metadata_text(value, max)?;
     forms::metadata(Some(value)).map_or(Ok(()), |metadata| validate::metadata(&metadata, max))
 }
 

@@ -4,6 +4,7 @@
 mod agent;
 mod forms;
 mod gate;
+mod long_reply;
 mod lookup;
 mod ops;
 mod problems;
@@ -28,6 +29,7 @@ use muster_base::machine::Machine;
 use muster_base::status::NodeStatus;
 use muster_cluster::{Answers, Links, Peers, Roster, Subject};
 use muster_core::access::Thing;
+use muster_core::naming::Quotas;
 use muster_core::validate::METADATA_LENGTH;
 use muster_protocols::grpc::Server;
 use muster_protocols::http::Table;
@@ -56,11 +58,13 @@ pub struct Limits {
     pub check: bool,
     /// longest metadata, UTF-16 units. Source: Nacos `nacos.naming.service.metadata.length`
     pub metadata_length: usize,
+    /// limits that apply even without `check`
+    pub quotas: Quotas,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { check: true, metadata_length: METADATA_LENGTH }
+        Self { check: true, metadata_length: METADATA_LENGTH, quotas: Quotas::default() }
     }
 }
 

@@ -2,9 +2,10 @@
 
 use super::codes;
 use super::error::ApiError;
+use crate::catalog::{PatternError, SearchError};
 use crate::lists::NotCurrent;
 use crate::naming::{NamingError, WriteError};
-use muster_core::naming::{DeleteServiceError, RegisterError};
+use muster_core::naming::{DeleteServiceError, QuotaExceeded, RegisterError};
 use muster_core::service::SelectorError;
 use muster_core::validate::InstanceProblem;
 
@@ -33,6 +34,28 @@ fn not_registered(error: &RegisterError) -> ApiError {
         }
         RegisterError::UnknownIdGenerator(_) => ApiError::illegal(error.to_string()),
         RegisterError::OffLimits(error) => ApiError::refused(codes::INSTANCE_ERROR, error.to_string()),
+        RegisterError::Quota(error) => over_quota(*error),
+    }
+}
+
+/// A request that would exceed a limit. It is no 429, because repeating it does not help.
+pub(crate) fn over_quota(error: QuotaExceeded) -> ApiError {
+    ApiError::illegal(error.to_string())
+}
+
+impl From<PatternError> for ApiError {
+    fn from(error: PatternError) -> Self {
+        Self::illegal(error.to_string())
+    }
+}
+
+impl From<SearchError> for ApiError {
+    fn from(error: SearchError) -> Self {
+        match error {
+            SearchError::Pattern(error) => error.into(),
+            SearchError::Busy(_) | SearchError::TimedOut => Self::unavailable(&error),
+            SearchError::Failed(error) => Self::internal(&error),
+        }
     }
 }
 

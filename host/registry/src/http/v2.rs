@@ -2,13 +2,13 @@
 
 use super::call::Call;
 use super::error::{ApiError, Dialect};
-use super::forms;
 use super::ops::instance::{self, BatchEdit, ListParams};
-use super::ops::{client, health, operator, service};
+use super::ops::{catalog, client, health, operator, service};
 use super::reply;
 use super::router::{ANY, DELETE, Family, GET, Gate, Outcome, PATCH, POST, PUT, Run, Table, Version};
 use super::v1::beat_reply;
 use super::views::InstanceDetail;
+use super::{forms, long_reply};
 use crate::wire::Hosts;
 use muster_cluster::Aggregated;
 use muster_core::access::Thing;
@@ -36,7 +36,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     table.write(ADMIN, PUT, path, later!(update_service));
     table.write(ADMIN, DELETE, path, later!(delete_service));
     table.read(ADMIN, GET, path, Run::Now(service_detail));
-    table.read(ADMIN, GET, "/v2/ns/service/list", Run::Now(service_list));
+    table.read(ADMIN, GET, "/v2/ns/service/list", later!(service_list));
     table.write(ADMIN, PUT, "/v2/ns/health", later!(set_health));
     table.write(ADMIN, PUT, "/v2/ns/health/instance", later!(set_health));
     let mut node = table.on(Thing::Node);
@@ -194,11 +194,11 @@ pub(super) fn service_detail(call: &Call<'_>) -> Outcome {
 /// Largest page. Source: Nacos `ServiceControllerV2.MAX_PAGE_SIZE` (N139).
 const MAX_PAGE: usize = 500;
 
-fn service_list(call: &Call<'_>) -> Outcome {
+async fn service_list(call: &Call<'_>) -> Outcome {
     let mut page = forms::page(call, 1, 20)?;
     page.size = page.size.min(MAX_PAGE);
-    let names = service::names_of_group(call);
-    reply::data(&json!({ "count": names.len(), "services": page.of(&names) }))
+    let (count, names) = catalog::names_of_group(call, page).await?;
+    reply::data(&json!({ "count": count, "services": names }))
 }
 
 pub(super) async fn set_health(call: &Call<'_>) -> Outcome {
@@ -233,7 +233,8 @@ fn catalog_instances(call: &Call<'_>) -> Outcome {
 }
 
 pub(super) async fn client_list(call: &Call<'_>) -> Outcome {
-    reply::data(&client::ids(call).await?)
+    let ids = client::ids(call).await?;
+    long_reply::json(call, ids.len(), reply::enveloped(ids)).await
 }
 
 async fn client_detail(call: &Call<'_>) -> Outcome {

@@ -180,7 +180,7 @@ pub(crate) struct PageView<T> {
     /// how many there are
     pub(crate) pages_available: usize,
     /// what is on this one
-    pub(crate) page_items: Vec<T>,
+    pub(crate) page_items: T,
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! How front ends and executors reach the naming state.
 
+use super::edit_locks::EditLocks;
 use super::{Published, Requests};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use muster_base::histogram::DurationHistogram;
 use muster_core::naming::{
-    Beat, BeatReply, DeleteServiceError, Naming, RegisterError, Report, Subscription, TargetId,
+    Beat, BeatReply, DeleteServiceError, Naming, QuotaExceeded, RegisterError, Report, Subscription, TargetId,
 };
 use muster_core::persist::{Command, HealthFlip, MetadataEdit, Reply};
 use muster_core::service::{ClusterSettings, ServiceMetadata};
@@ -98,6 +99,12 @@ pub enum WriteError {
     Naming(#[from] NamingError),
 }
 
+impl From<QuotaExceeded> for WriteError {
+    fn from(error: QuotaExceeded) -> Self {
+        Self::Register(error.into())
+    }
+}
+
 /// Reaches the naming state. Cheap to clone.
 #[derive(Clone)]
 pub struct NamingHandle {
@@ -106,6 +113,7 @@ pub struct NamingHandle {
     published: Arc<Published>,
     switches: Arc<ArcSwap<Switches>>,
     check_lateness: DurationHistogram,
+    edit_locks: Arc<EditLocks>,
 }
 
 impl std::fmt::Debug for NamingHandle {
@@ -123,7 +131,7 @@ impl NamingHandle {
         switches: Arc<ArcSwap<Switches>>,
     ) -> Self {
         let check_lateness = DurationHistogram::new(LATENESS_BOUNDS.map(Duration::from_millis));
-        Self { requests, store, published, switches, check_lateness }
+        Self { requests, store, published, switches, check_lateness, edit_locks: Arc::default() }
     }
 
     /// Returns how late health checks started. The executor of checks records it.
@@ -196,14 +204,22 @@ impl NamingHandle {
         Ok(self.step(|_, _| ()).await?)
     }
 
-    /// Registers an instance: published at once when it is ephemeral, durable when it is persistent.
+    /// Registers an instance: published at once when it is ephemeral, durable when it is persistent. `address` is that of
+    /// the caller.
     ///
     /// # Errors
     /// [`WriteError`].
-    pub async fn register(&self, service: ServiceKey, instance: Instance) -> Result<(), WriteError> {
+    pub async fn register(
+        &self,
+        address: String,
+        service: ServiceKey,
+        instance: Instance,
+    ) -> Result<(), WriteError> {
         if instance.ephemeral {
             let client = ClientId::address(&instance.ip, instance.port, true);
-            let result = self.step(move |naming, now| naming.register(now, &client, &service, instance));
+            let result = self.step(move |naming, now| {
+                naming.register_from(now, Some(&address), &client, &service, vec![instance])
+            });
             return Ok(result.await??);
         }
         let key = service.clone();
@@ -217,11 +233,14 @@ impl NamingHandle {
     /// [`WriteError`].
     pub fn register_at_once(
         &self,
+        address: &str,
         service: &ServiceKey,
         instance: Instance,
     ) -> Option<Result<(), WriteError>> {
         let client = ClientId::address(&instance.ip, instance.port, true);
-        let registered = self.at_once(|naming, now| naming.register(now, &client, service, instance))?;
+        let registered = self.at_once(|naming, now| {
+            naming.register_from(now, Some(address), &client, service, vec![instance])
+        })?;
         Some(registered.map_err(WriteError::from))
     }
 
@@ -243,34 +262,45 @@ impl NamingHandle {
         self.propose(Command::DeregisterInstance { service, address: format!("{ip}:{port}") }).await.map(drop)
     }
 
-    /// Takes in a beat.
+    /// Takes in a beat. A full one needs the `address` of the caller.
     ///
     /// # Errors
     /// [`WriteError`] when a full beat of an unknown instance cannot be registered.
-    pub async fn beat(&self, service: ServiceKey, beat: Beat) -> Result<BeatReply, WriteError> {
-        Ok(self.step(move |naming, now| naming.beat(now, &service, beat)).await??)
+    pub async fn beat(
+        &self,
+        address: Option<String>,
+        service: ServiceKey,
+        beat: Beat,
+    ) -> Result<BeatReply, WriteError> {
+        Ok(self.step(move |naming, now| naming.beat_from(now, address.as_deref(), &service, beat)).await??)
     }
 
     /// Takes in a beat where nothing has to be waited for.
     ///
     /// # Errors
     /// As [`Self::beat`].
-    pub fn beat_at_once(&self, service: &ServiceKey, beat: Beat) -> Option<Result<BeatReply, WriteError>> {
-        let taken = self.at_once(|naming, now| naming.beat(now, service, beat))?;
+    pub fn beat_at_once(
+        &self,
+        address: Option<&str>,
+        service: &ServiceKey,
+        beat: Beat,
+    ) -> Option<Result<BeatReply, WriteError>> {
+        let taken = self.at_once(|naming, now| naming.beat_from(now, address, service, beat))?;
         Some(taken.map_err(WriteError::from))
     }
 
-    /// Remembers a subscriber.
+    /// Remembers a subscriber that polls, unless `address` has reached its quota. The rules log that, and the client still sees
+    /// changes with its next poll.
     ///
     /// # Errors
     /// [`NamingError`].
-    pub async fn subscribe(&self, subscription: Subscription) -> Result<(), NamingError> {
-        self.step(move |naming, now| naming.subscribe(now, subscription)).await
+    pub async fn subscribe(&self, address: String, subscription: Subscription) -> Result<(), NamingError> {
+        self.step(move |naming, now| naming.subscribe_from(now, Some(&address), subscription)).await.map(drop)
     }
 
     /// The same where nothing has to be waited for; answers whether it was done.
-    pub fn subscribe_at_once(&self, subscription: Subscription) -> bool {
-        self.at_once(|naming, now| naming.subscribe(now, subscription)).is_some()
+    pub fn subscribe_at_once(&self, address: &str, subscription: Subscription) -> bool {
+        self.at_once(|naming, now| naming.subscribe_from(now, Some(address), subscription)).is_some()
     }
 
     /// Whether there is such a service.
@@ -291,6 +321,8 @@ impl NamingHandle {
         if self.service_exists(&service) {
             return Err(WriteError::Exists(grouped));
         }
+        let key = service.clone();
+        self.step(move |naming, _| naming.check_service_quota(&key)).await??;
         match self.propose(Command::CreateService { service, metadata }).await? {
             Reply::Exists => Err(WriteError::Exists(grouped)),
             _ => Ok(()),
@@ -357,8 +389,12 @@ impl NamingHandle {
         let known = known.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
         let ephemeral = known.snapshot.ephemeral;
         let (key, name, new) = (service.clone(), cluster.clone(), settings.clone());
-        let judged = self.step(move |naming, _| naming.admit_checker(&key, &name, &new)).await?;
-        judged.map_err(RegisterError::from)?;
+        let _lock = self.edit_locks.lock(&service).await;
+        let check = move |naming: &mut Naming, _| -> Result<(), RegisterError> {
+            naming.check_cluster_quota(&key, &name)?;
+            Ok(naming.admit_checker(&key, &name, &new)?)
+        };
+        self.step(check).await??;
         self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await.map(drop)
     }
 
@@ -392,7 +428,7 @@ impl NamingHandle {
             .map(drop)
     }
 
-    /// Edits the overlay maps of many instances.
+    /// Edits the overlay maps of many instances. None may grow beyond `limit` UTF-16 units.
     ///
     /// # Errors
     /// [`WriteError`].
@@ -401,7 +437,13 @@ impl NamingHandle {
         service: ServiceKey,
         metadata_ids: Vec<String>,
         edit: MetadataEdit,
+        limit: usize,
     ) -> Result<(), WriteError> {
+        let _lock = self.edit_locks.lock(&service).await;
+        if let MetadataEdit::Put(pairs) = &edit {
+            let (key, ids, pairs) = (service.clone(), metadata_ids.clone(), pairs.clone());
+            self.step(move |naming, _| naming.check_overlay_growth(&key, &ids, &pairs, limit)).await??;
+        }
         self.propose(Command::BatchMetadata { service, metadata_ids, edit }).await.map(drop)
     }
 

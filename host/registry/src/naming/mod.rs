@@ -4,15 +4,18 @@
 //! is published before the caller is answered.
 
 mod desk;
+mod edit_locks;
 mod effects;
 mod handle;
 mod published;
 mod rules;
+mod sorted_keys;
 
 pub use desk::Requests;
 pub use effects::{Ask, Executors, Proposal, Pusher};
 pub use handle::{NamingError, NamingHandle, WriteError};
 pub use published::{Published, PublishedService};
+pub(crate) use sorted_keys::SortedKeys;
 
 use desk::{Desk, QUEUE, State};
 use handle::Step;

@@ -1,19 +1,29 @@
 //! What readers see: one immutable snapshot per service, replaced whole, read without a lock on the loop.
 
+use super::sorted_keys::SortedKeys;
 use crate::encoded::Encoded;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
 use muster_core::ids::Prehashed;
 use muster_core::naming::ServiceSnapshot;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// All services of this node.
 #[derive(Debug, Default)]
 pub struct Published {
     services: DashMap<ServiceKey, Arc<PublishedService>, BuildHasherDefault<Prehashed>>,
+    namespaces: Mutex<BTreeMap<String, NamespaceIndex>>,
     changes: AtomicU64,
+}
+
+/// The services of one namespace, sorted by group and name. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NamespaceIndex {
+    pub(crate) all: SortedKeys,
+    pub(crate) with_instances: SortedKeys,
 }
 
 /// A snapshot, with what was derived from it so far. Derived once, used by every reader.
@@ -43,12 +53,14 @@ impl Published {
         self.services.iter().map(|entry| entry.value().clone()).collect()
     }
 
-    /// All services of a namespace, sorted.
-    pub fn of_namespace(&self, namespace: &str) -> Vec<Arc<PublishedService>> {
-        let here = self.services.iter().filter(|entry| entry.key().namespace() == namespace);
-        let mut found: Vec<_> = here.map(|entry| entry.value().clone()).collect();
-        found.sort_by(|a, b| a.snapshot.key.cmp(&b.snapshot.key));
-        found
+    /// Returns the current index of a namespace.
+    pub(crate) fn index(&self, namespace: &str) -> NamespaceIndex {
+        self.lock_index().get(namespace).cloned().unwrap_or_default()
+    }
+
+    /// Returns the namespaces that have services.
+    pub fn namespaces(&self) -> BTreeSet<String> {
+        self.lock_index().keys().cloned().collect()
     }
 
     /// Grows with every change, so that who looks from time to time knows whether there is something to see.
@@ -68,16 +80,35 @@ impl Published {
 
     /// Answers whether the service had instances before.
     pub(crate) fn publish(&self, snapshot: Arc<ServiceSnapshot>) -> bool {
-        let key = snapshot.key.clone();
-        let former = self.services.insert(key, Arc::new(PublishedService::new(snapshot)));
+        let (key, has_instances) = (snapshot.key.clone(), !snapshot.instances.is_empty());
+        let former = self.services.insert(key.clone(), Arc::new(PublishedService::new(snapshot)));
+        let had_instances = former.map(|former| !former.snapshot.instances.is_empty());
+        if had_instances != Some(has_instances) {
+            self.update_index(&key, true, has_instances);
+        }
         self.changes.fetch_add(1, Ordering::Release);
-        former.is_some_and(|former| !former.snapshot.instances.is_empty())
+        had_instances == Some(true)
     }
 
     /// Answers whether the service had instances before.
     pub(super) fn remove(&self, key: &ServiceKey) -> bool {
+        self.update_index(key, false, false);
         let former = self.services.remove(key);
         self.changes.fetch_add(1, Ordering::Release);
         former.is_some_and(|(_, former)| !former.snapshot.instances.is_empty())
+    }
+
+    fn update_index(&self, key: &ServiceKey, exists: bool, has_instances: bool) {
+        let mut namespaces = self.lock_index();
+        let index = namespaces.entry(key.namespace().to_owned()).or_default();
+        index.all.set(key, exists);
+        index.with_instances.set(key, has_instances);
+        if index.all.is_empty() {
+            namespaces.remove(key.namespace());
+        }
+    }
+
+    fn lock_index(&self) -> MutexGuard<'_, BTreeMap<String, NamespaceIndex>> {
+        self.namespaces.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

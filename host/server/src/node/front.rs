@@ -9,7 +9,6 @@ use muster_config::Configs;
 use muster_config::http::Centre;
 use muster_protocols::http::{Bodies, Front};
 use muster_registry::http::{Plugins, Traffic};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) fn front(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: Overview) -> Front {
@@ -32,10 +31,7 @@ fn rooms(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: Ov
     let Common { clock, status, store, links, port, access, .. } = node;
     let Registry { naming, push, grpc, plugins, grants, binder, rollouts, lives, roster, .. } = registry;
     let published = naming.published().clone();
-    let used = move || -> BTreeSet<String> {
-        let services = published.all();
-        services.iter().map(|service| service.snapshot.key.namespace().to_owned()).collect()
-    };
+    let used = move || published.namespaces();
     Rooms {
         services: registry.services.clone(),
         plugins: Arc::new(Plugins {

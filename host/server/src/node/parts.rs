@@ -135,7 +135,8 @@ pub(super) fn grpc_options(settings: &Settings) -> grpc::Options {
 }
 
 pub(super) fn param_limits(settings: &Settings) -> ParamLimits {
-    ParamLimits { check: settings.naming.param_check, metadata_length: settings.naming.metadata_limit }
+    let naming = &settings.naming;
+    ParamLimits { check: naming.param_check, metadata_length: naming.metadata_limit, quotas: naming.quotas }
 }
 
 pub(super) fn push_options(settings: &Settings) -> muster_registry::grpc::Options {

@@ -110,8 +110,14 @@ impl Naming {
             _ => Sign::new(now, Heard::Relayed),
         };
         let beat_due = known.map(|known| known.beat_due).unwrap_or_default();
-        let publication =
-            Publication { instances: instances.into(), beat, beat_due, target, precedence: version.stamp };
+        let publication = Publication {
+            instances: instances.into(),
+            beat,
+            beat_due,
+            target,
+            precedence: version.stamp,
+            usage: None,
+        };
         let pulse = self.registry.publish(now, client, service, true, publication);
         if !same {
             self.aim(now, client, service);

@@ -18,9 +18,7 @@ fn watch(
 ) -> Option<Watched> {
     let received = received.iter().map(|key| (*key).to_owned()).collect();
     let pattern = Pattern::parse(pattern).unwrap();
-    if !watches.watch(&id(), pattern.clone(), init) {
-        return None;
-    }
+    watches.watch(&id(), None, pattern.clone(), init, &Quotas::default())?;
     Some(watches.compare(Millis(0), &id(), &pattern, &received, services.iter()))
 }
 
@@ -103,13 +101,30 @@ fn n276_n277_n279_changes_reach_watchers_until_they_cancel() {
 #[test]
 fn n280_a_21st_pattern_is_refused_until_one_is_dropped() {
     let mut watches = Watches::default();
-    for n in 0..MAX_PATTERNS {
+    for n in 0..20 {
         assert_eq!(watch(&mut watches, &format!("public>>*>>p{n}*"), &[], true, &[]), Some(Watched::Yes));
     }
     assert_eq!(watch(&mut watches, "public>>*>>more", &[], true, &[]), None);
     assert_eq!(watch(&mut watches, "public>>*>>p1*", &[], true, &[]), Some(Watched::Yes));
     watches.forget(&id());
     assert_eq!(watch(&mut watches, "public>>*>>more", &[], true, &[]), Some(Watched::Yes));
+}
+
+#[test]
+fn patterns_are_limited_per_user_and_namespace_and_a_full_node_takes_from_the_heaviest_user() {
+    let quotas = Quotas { fuzzy_patterns: 2, fuzzy_patterns_per_node: 4, ..Quotas::default() };
+    let mut watches = Watches::default();
+    let mut watch = |user: &str, pattern| {
+        watches.watch(&user.into(), Some(user), Pattern::parse(pattern).unwrap(), false, &quotas)
+    };
+    for pattern in ["a>>*>>1", "a>>*>>2", "b>>*>>1"] {
+        assert_eq!(watch("ann", pattern), Some(vec![]));
+    }
+    assert_eq!(watch("ann", "a>>*>>3"), None);
+    assert_eq!(watch("bob", "a>>*>>3"), Some(vec![]));
+    assert_eq!(watch("bob", "a>>*>>4"), Some(vec!["ann".into()]));
+    assert_eq!(watch("ann", "b>>*>>1"), None, "both have their share");
+    assert!(watches.changed(&ServiceKey::new("b", "G", "1"), true).is_empty());
 }
 
 #[test]

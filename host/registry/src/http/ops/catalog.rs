@@ -1,25 +1,32 @@
 //! Services and instances as a console lists them.
 
-use super::service::{self, ClusterDetail};
+use super::service::{self, Detail};
+use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, Search, ServicePage};
 use crate::http::call::Call;
-use crate::http::codes;
 use crate::http::error::ApiError;
-use crate::http::forms;
-use crate::naming::PublishedService;
+use crate::http::{codes, forms, long_reply};
+use crate::naming::Published;
 use crate::wire::Hosts;
 use http::StatusCode;
-use muster_core::ids::ServiceKey;
+use muster_core::access::Who;
+use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
 use muster_core::instance::{Instance, Metadata};
 use muster_core::naming::ServiceSnapshot;
-use regex::Regex;
-use serde::Serialize;
-use serde_json::{Map, Value, json};
+use muster_protocols::http::Page;
+use muster_wasm::PluginHost;
+use serde::ser::SerializeSeq;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Encoding this many names, or counting this many instances, costs about as much as encoding one instance.
+const CHEAP_PER_ITEM: usize = 10;
 
 /// One line of the list of services.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ServiceLine<'a> {
+struct ServiceLine<'a> {
     name: &'a str,
     group_name: &'a str,
     cluster_count: usize,
@@ -49,78 +56,155 @@ fn triggered(snapshot: &ServiceSnapshot) -> bool {
     !snapshot.instances.is_empty() && share <= threshold
 }
 
-/// The services of a namespace that the name parameters fit, sorted (N143).
+/// Returns a page of the services of a namespace that the name parameters match (N143).
 ///
 /// # Errors
-/// A name parameter that is not a regular expression.
-pub(crate) fn services(call: &Call<'_>, skip_empty: bool) -> Result<Vec<Arc<PublishedService>>, ApiError> {
-    let group = pattern(call.params.get("groupNameParam"))?;
-    let name = pattern(call.params.get("serviceNameParam"))?;
-    let fits = |pattern: &Option<Regex>, text: &str| pattern.as_ref().is_none_or(|p| p.is_match(text));
-    let mut found = call.app.published().of_namespace(forms::namespace(call));
-    found.retain(|service| {
-        let key = &service.snapshot.key;
-        call.sees(key)
-            && fits(&group, key.group())
-            && fits(&name, key.name())
-            && !(skip_empty && service.snapshot.instances.is_empty())
-    });
-    Ok(found)
+/// A name parameter that is not an acceptable regular expression, or a node that is too busy to search.
+pub(crate) async fn services(
+    call: &Call<'_>,
+    page: Page,
+    skip_empty: bool,
+    with_hosts: bool,
+) -> Result<(usize, ServiceList), ApiError> {
+    let search = Search {
+        namespace: Some(forms::namespace(call).to_owned()),
+        group: None,
+        group_pattern: NamePattern::new(call.params.get("groupNameParam"))?,
+        name_pattern: NamePattern::new(call.params.get("serviceNameParam"))?,
+        skip_empty,
+    };
+    let ServicePage { total, keys } = find(call, search, page).await?;
+    let (published, plugins) = (call.app.naming.published().clone(), call.app.plugins.clone());
+    Ok((total, ServiceList { keys, with_hosts, published, plugins, who: call.who.clone() }))
 }
 
-/// A pattern that is searched anywhere.
+/// Returns the number of services in the requested group, and a page of their bare names.
 ///
 /// # Errors
-/// Not a regular expression.
-pub(crate) fn pattern(text: Option<&str>) -> Result<Option<Regex>, ApiError> {
-    let compile = |text| Regex::new(text).map_err(|error| ApiError::illegal(error.to_string()));
-    text.map(compile).transpose()
+/// A node that is too busy to search.
+pub(crate) async fn names_of_group(call: &Call<'_>, page: Page) -> Result<(usize, Names), ApiError> {
+    let search = Search {
+        namespace: Some(forms::namespace(call).to_owned()),
+        group: Some(call.params.or("groupName", DEFAULT_GROUP).to_owned()),
+        ..Search::default()
+    };
+    let ServicePage { total, keys } = find(call, search, page).await?;
+    Ok((total, Names(keys)))
 }
 
-/// The clusters of a service with their hosts.
-pub(crate) fn cluster_map(key: &ServiceKey, snapshot: &ServiceSnapshot, clusters: &[ClusterDetail]) -> Value {
-    let map = clusters.iter().map(|cluster| {
-        let here = |instance: &&Arc<Instance>| *instance.cluster == *cluster.name;
-        let instances: Vec<_> = snapshot.instances.iter().filter(here).cloned().collect();
-        let hosts = Hosts { service: key, instances: &instances, all_healthy: false };
-        let value = json!({
-            "clusterName": cluster.name,
-            "healthChecker": cluster.checker,
-            "healthyCheckPort": cluster.settings.check_port,
-            "useInstancePortForCheck": cluster.settings.use_instance_port,
-            "metadata": cluster.settings.metadata,
-            "hosts": hosts,
-        });
-        (cluster.name.clone(), value)
-    });
-    Value::Object(map.collect::<Map<_, _>>())
+/// Runs a search for the sender of the request.
+///
+/// # Errors
+/// As [`services`].
+pub(crate) async fn find(call: &Call<'_>, search: Search, page: Page) -> Result<ServicePage, ApiError> {
+    Ok(call.app.lists.catalog().find(&long_reply::caller(call), search, page).await?)
+}
+
+/// Services as a JSON array of their bare names.
+pub(crate) struct Names(Vec<ServiceKey>);
+
+impl Names {
+    /// Returns the cost of encoding it, for [`long_reply::json`].
+    pub(crate) fn items(&self) -> usize {
+        self.0.len() / CHEAP_PER_ITEM
+    }
+}
+
+impl Serialize for Names {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(ServiceKey::name))
+    }
+}
+
+/// Services as a JSON array. Each is read when it is encoded, so a slow reader retains no snapshots.
+pub(crate) struct ServiceList {
+    keys: Vec<ServiceKey>,
+    /// [`ServiceWithHosts`] instead of [`ServiceLine`]
+    with_hosts: bool,
+    published: Arc<Published>,
+    plugins: PluginHost,
+    who: Who,
+}
+
+impl ServiceList {
+    /// Returns the cost of encoding it, for [`long_reply::json`].
+    pub(crate) fn items(&self) -> usize {
+        let instances: usize = self.snapshots().take(MAX_INLINE_ITEMS).map(|one| one.instances.len()).sum();
+        self.keys.len() + if self.with_hosts { instances } else { instances / CHEAP_PER_ITEM }
+    }
+
+    /// Leaves out the services that were removed since the search.
+    fn snapshots(&self) -> impl Iterator<Item = Arc<ServiceSnapshot>> {
+        self.keys.iter().filter_map(|key| Some(self.published.get(key)?.snapshot.clone()))
+    }
+}
+
+impl Serialize for ServiceList {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut array = serializer.serialize_seq(None)?;
+        for snapshot in self.snapshots() {
+            if self.with_hosts {
+                let detail = service::detail_for(&self.who, &self.plugins, snapshot);
+                let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();
+                instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
+                array.serialize_element(&ServiceWithHosts::new(&detail, &instances))?;
+            } else {
+                array.serialize_element(&ServiceLine::from(&*snapshot))?;
+            }
+        }
+        array.end()
+    }
 }
 
 /// A service with everything in it, as v1's catalog and v3's list show it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ServiceWithHosts {
-    namespace_id: String,
-    service_name: String,
-    group_name: String,
-    cluster_map: Value,
-    metadata: Metadata,
+struct ServiceWithHosts<'a> {
+    namespace_id: &'a str,
+    service_name: &'a str,
+    group_name: &'a str,
+    cluster_map: BTreeMap<&'a str, ClusterWithHosts<'a>>,
+    metadata: &'a Metadata,
     protect_threshold: f64,
     ephemeral: bool,
 }
 
-/// See [`ServiceWithHosts`].
-pub(crate) fn with_hosts(call: &Call<'_>, snapshot: &Arc<ServiceSnapshot>) -> ServiceWithHosts {
-    let detail = service::detail(call, snapshot.clone());
-    let key = &snapshot.key;
-    ServiceWithHosts {
-        namespace_id: key.namespace().to_owned(),
-        service_name: key.name().to_owned(),
-        group_name: key.group().to_owned(),
-        cluster_map: cluster_map(key, snapshot, &detail.clusters),
-        metadata: detail.metadata,
-        protect_threshold: detail.protect_threshold,
-        ephemeral: snapshot.ephemeral,
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ClusterWithHosts<'a> {
+    cluster_name: &'a str,
+    health_checker: &'a Value,
+    healthy_check_port: u16,
+    use_instance_port_for_check: bool,
+    metadata: &'a Metadata,
+    hosts: Hosts<'a>,
+}
+
+impl<'a> ServiceWithHosts<'a> {
+    /// `instances` are those of the service, sorted by cluster as `detail.clusters` is.
+    fn new(detail: &'a Detail, instances: &'a [Arc<Instance>]) -> Self {
+        let key = &detail.snapshot.key;
+        let clusters = detail.clusters.iter().zip(instances.chunk_by(|a, b| a.cluster == b.cluster));
+        let cluster_map = clusters.map(|(cluster, instances)| {
+            let view = ClusterWithHosts {
+                cluster_name: &cluster.name,
+                health_checker: &cluster.checker,
+                healthy_check_port: cluster.settings.check_port,
+                use_instance_port_for_check: cluster.settings.use_instance_port,
+                metadata: &cluster.settings.metadata,
+                hosts: Hosts { service: key, instances, all_healthy: false },
+            };
+            (view.cluster_name, view)
+        });
+        Self {
+            namespace_id: key.namespace(),
+            service_name: key.name(),
+            group_name: key.group(),
+            cluster_map: cluster_map.collect(),
+            metadata: &detail.metadata,
+            protect_threshold: detail.protect_threshold,
+            ephemeral: detail.snapshot.ephemeral,
+        }
     }
 }
 
@@ -177,12 +261,5 @@ mod tests {
         assert_eq!(flag(0.5, &[true, true, false]), "false");
         assert_eq!(flag(0.5, &[]), "false");
         assert_eq!(flag(0.0, &[false]), "true");
-    }
-
-    #[test]
-    fn n143_patterns_match_anywhere_and_bad_ones_are_refused() {
-        assert!(pattern(Some("rd.r")).unwrap().unwrap().is_match("orders"));
-        assert!(pattern(Some("(")).is_err());
-        assert!(pattern(None).unwrap().is_none());
     }
 }

@@ -8,12 +8,15 @@ use crate::http::Services;
 use crate::http::error::ApiError;
 use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingProblem, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
+use muster_wasm::PluginHost;
 use serde_json::{Map, Value, json};
 
 /// What is shown in place of a secret.
 pub(crate) const HIDDEN: &str = "******";
 /// The password of the MYSQL checker, in Nacos's own field.
 const PASSWORD: &str = "pwd";
+/// The request headers of the HTTP checker, in Nacos's own field.
+const HEADERS: &str = "headers";
 /// Bytes of a checker's JSON. Each of its checks is given the settings.
 const LONGEST: usize = 16 << 10;
 
@@ -105,15 +108,22 @@ pub(crate) fn kinds(app: &Services) -> Vec<String> {
 pub(crate) fn all(app: &Services) -> Value {
     let shown = |kind: String| {
         let checker = CheckerSettings { kind: kind.clone(), settings: Settings::new() };
-        (kind, self::shown(app, &checker))
+        (kind, self::shown(&app.plugins, &checker))
     };
     Value::Object(kinds(app).into_iter().map(shown).collect())
 }
 
 /// A checker as operators may see it.
-pub(crate) fn shown(app: &Services, checker: &CheckerSettings) -> Value {
-    let descriptor = app.plugins.health_check(&checker.kind).map(|plugin| plugin.descriptor());
+pub(crate) fn shown(plugins: &PluginHost, checker: &CheckerSettings) -> Value {
+    let descriptor = plugins.health_check(&checker.kind).map(|plugin| plugin.descriptor());
     show(checker, descriptor.as_deref())
+}
+
+/// Hides the request headers of a shown checker, which often hold credentials, from a caller who may only read.
+pub(crate) fn hide_headers(shown: &mut Value) {
+    if let Some(headers) = shown.get_mut(HEADERS).filter(|headers| **headers != "") {
+        *headers = HIDDEN.into();
+    }
 }
 
 /// The fields Nacos itself has, with its defaults, then what is stored.

@@ -1,40 +1,73 @@
 //! Clients: who publishes what, who subscribes to what.
 
 use super::subscribers::{self, SubscriberQuery};
+use crate::catalog::MAX_INLINE_ITEMS;
 use crate::http::Services;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
-use crate::http::forms;
+use crate::http::{forms, long_reply};
 use arcstr::ArcStr;
 use muster_cluster::{Aggregated, Subject};
+use muster_core::access::{Action, Place, Thing, Who};
 use muster_core::ids::{ClientId, ServiceKey};
-use muster_core::naming::{PublisherView, Subscription};
+use muster_core::naming::{Naming, PublisherView, Subscription};
 use muster_core::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Requests the details of a connection from the member that holds it.
 pub(crate) const CONNECTION: Subject = Subject { name: "connection", is_old: false };
 
-/// Ids of all clients, sorted.
+/// Returns the ids of the clients that the caller may see, sorted.
 ///
 /// # Errors
 /// A node that cannot answer.
 pub(crate) async fn ids(call: &Call<'_>) -> Result<Vec<String>, ApiError> {
-    let clients = call.app.naming.step(|naming, _| naming.clients()).await?;
-    let mut ids: Vec<String> = clients.iter().map(ClientId::to_string).collect();
-    ids.sort_unstable();
-    Ok(ids)
+    let who = call.who.clone();
+    let visible = move |naming: &mut Naming, _| {
+        if may_read_all(&who) { naming.clients() } else { naming.clients_of(|key| may_read(&who, key)) }
+    };
+    let clients = call.app.naming.step(visible).await?;
+    let is_short = clients.len() <= MAX_INLINE_ITEMS;
+    let sorted = move || {
+        let unique: BTreeSet<String> = clients.iter().map(ClientId::to_string).collect();
+        unique.into_iter().collect()
+    };
+    if is_short {
+        return Ok(sorted());
+    }
+    Ok(call.app.lists.catalog().offload(&long_reply::caller(call), sorted).await?)
+}
+
+fn may_read(who: &Who, service: &ServiceKey) -> bool {
+    who.may(Action::Read, &service.into())
+}
+
+fn may_read_all(who: &Who) -> bool {
+    who.may(Action::Read, &Place::all_in(Thing::Services, "*"))
+}
+
+/// Reads something about the client that `clientId` names.
+///
+/// A caller sees the clients that publish in, or subscribe to, a service that it may read. To it the others do not exist.
+async fn read_client<T: Send + 'static>(
+    call: &Call<'_>,
+    read: fn(&Naming, &ClientId) -> Option<T>,
+) -> Result<(ClientId, T), ApiError> {
+    let Ok(id) = call.params.required("clientId")?.parse::<ClientId>();
+    let (who, key) = (call.who.clone(), id.clone());
+    let found = call.app.naming.step(move |naming, _| {
+        let is_visible = may_read_all(&who) || naming.is_client_of(&key, |service| may_read(&who, service));
+        is_visible.then(|| read(naming, &key)).flatten()
+    });
+    let found = found.await?.ok_or_else(|| unknown(&id))?;
+    Ok((id, found))
 }
 
 fn unknown(id: &ClientId) -> ApiError {
     ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("clientId [ {id} ] not exist"))
-}
-
-fn asked(call: &Call<'_>) -> Result<ClientId, ApiError> {
-    let Ok(id) = call.params.required("clientId")?.parse();
-    Ok(id)
 }
 
 /// A client and the date when it last spoke.
@@ -42,10 +75,7 @@ fn asked(call: &Call<'_>) -> Result<ClientId, ApiError> {
 /// # Errors
 /// 404 for one that nobody knows (N159).
 pub(crate) async fn seen(call: &Call<'_>) -> Result<(ClientId, Millis), ApiError> {
-    let id = asked(call)?;
-    let key = id.clone();
-    let seen = call.app.naming.step(move |naming, _| naming.last_seen(&key)).await?;
-    let seen = seen.ok_or_else(|| unknown(&id))?;
+    let (id, seen) = read_client(call, Naming::last_seen).await?;
     Ok((id, call.app.clock.date_of(seen)))
 }
 
@@ -81,14 +111,7 @@ fn local_connection(app: &Services, id: &str) -> Option<ConnectionDetails> {
 /// # Errors
 /// 404 for one that nobody knows.
 pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
-    let id = asked(call)?;
-    let key = id.clone();
-    let mut found = call
-        .app
-        .naming
-        .step(move |naming, _| naming.published_by(&key))
-        .await?
-        .ok_or_else(|| unknown(&id))?;
+    let (_, mut found) = read_client(call, Naming::published_by).await?;
     found.retain(|one| call.sees(&one.service));
     found.sort_by(|a, b| (&a.service, &a.instance.ip).cmp(&(&b.service, &b.instance.ip)));
     Ok(found)
@@ -99,10 +122,7 @@ pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, Api
 /// # Errors
 /// 404 for one that nobody knows.
 pub(crate) async fn subscribed(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
-    let id = asked(call)?;
-    let key = id.clone();
-    let found = call.app.naming.step(move |naming, _| naming.subscribed_by(&key)).await?;
-    let mut found = found.ok_or_else(|| unknown(&id))?;
+    let (_, mut found) = read_client(call, Naming::subscribed_by).await?;
     found.retain(|one| call.sees(&one.service));
     Ok(found)
 }

@@ -19,6 +19,7 @@ use muster_core::naming::{Beat, BeatReply, ServiceSnapshot, Subscription};
 use muster_core::persist::MetadataEdit;
 use muster_core::validate;
 use serde::Serialize;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Registers the instance that the parameters describe.
@@ -28,7 +29,7 @@ use std::sync::Arc;
 pub(crate) async fn register(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
     validate::instance(&instance.cluster, &instance.metadata).map_err(unfit)?;
-    call.app.naming.register(service, instance).await?;
+    call.app.naming.register(call.client(), service, instance).await?;
     Ok(())
 }
 
@@ -49,7 +50,7 @@ pub(crate) fn register_at_once(call: &Call<'_>) -> Option<Result<(), ApiError>> 
     if let Err(unfit_for_it) = validate::instance(&instance.cluster, &instance.metadata) {
         return Some(Err(unfit(unfit_for_it)));
     }
-    Some(call.app.naming.register_at_once(&service, instance)?.map_err(ApiError::from))
+    Some(call.app.naming.register_at_once(&call.client(), &service, instance)?.map_err(ApiError::from))
 }
 
 /// Removes an instance; that there is none is fine (N063).
@@ -187,7 +188,10 @@ pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result
     call.app.lists.is_known(&service)?;
     let Asked { clusters, healthy_only, ip, port, cache_millis } = asked(call, names)?;
     if let Some(port) = port
-        && !call.app.naming.subscribe_at_once(subscription(call, &service, ip, port, clusters))
+        && !call
+            .app
+            .naming
+            .subscribe_at_once(&call.client(), subscription(call, &service, ip, port, clusters))
     {
         return Ok(None);
     }
@@ -205,7 +209,8 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
     consistent(call, &service).await?;
     let Asked { clusters, healthy_only, ip, port, cache_millis } = asked(call, names)?;
     if let Some(port) = port
-        && let Err(error) = call.app.naming.subscribe(subscription(call, &service, ip, port, clusters)).await
+        && let Err(error) =
+            call.app.naming.subscribe(call.client(), subscription(call, &service, ip, port, clusters)).await
     {
         // It gets its list all the same, and asks again before long.
         tracing::warn!(%service, %error, "a subscriber was not remembered");
@@ -217,7 +222,11 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
 }
 
 fn who<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> Who<'a> {
-    Who { ip: ip.unwrap_or(peer), app: call.params.or("app", "unknown"), agent: call.agent() }
+    Who { ip: ip.unwrap_or(peer), app: app(call), agent: validate::truncate_label(call.agent()) }
+}
+
+fn app<'a>(call: &'a Call<'_>) -> &'a str {
+    validate::truncate_label(call.params.or("app", "unknown"))
 }
 
 /// The instances of some clusters, healthy or not, as [`wire::hosts`] writes them for whoever asks.
@@ -255,8 +264,8 @@ fn subscription(
         ip,
         port,
         clusters: clusters.into(),
-        agent: call.agent().into(),
-        app: call.params.or("app", "unknown").into(),
+        agent: validate::truncate_label(call.agent()).into(),
+        app: app(call).into(),
     }
 }
 
@@ -283,7 +292,8 @@ impl List<'_> {
 /// Bad parameters, or a full beat of an instance that the registry refuses.
 pub(crate) async fn beat(call: &Call<'_>, service: ServiceKey) -> Result<BeatReply, ApiError> {
     let beat = forms::beat(call)?;
-    Ok(call.app.naming.beat(service, beat).await?)
+    let address = beat.full.is_some().then(|| call.client());
+    Ok(call.app.naming.beat(address, service, beat).await?)
 }
 
 /// The same where nothing has to be waited for; else none: [`beat`] has to be asked.
@@ -298,7 +308,8 @@ pub(crate) fn beat_at_once(
         Ok(understood) => understood,
         Err(refused) => return Some(Err(refused)),
     };
-    Some(call.app.naming.beat_at_once(&service, beat)?.map_err(ApiError::from))
+    let address = beat.full.is_some().then(|| call.client());
+    Some(call.app.naming.beat_at_once(address.as_deref(), &service, beat)?.map_err(ApiError::from))
 }
 
 /// A beat of an instance that is described by parameters alone (v3 `heartBeat=true`).
@@ -308,7 +319,7 @@ pub(crate) fn beat_at_once(
 pub(crate) async fn light_beat(call: &Call<'_>, service: ServiceKey) -> Result<BeatReply, ApiError> {
     let (ip, port) = forms::address(call)?;
     let beat = Beat { ip: ip.to_owned(), port, full: None };
-    Ok(call.app.naming.beat(service, beat).await?)
+    Ok(call.app.naming.beat(None, service, beat).await?)
 }
 
 /// The instances that a batch changed.
@@ -335,34 +346,34 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<U
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
     let published = call.app.published().get(&service);
-    let instances = published.map(|published| chosen(call, &published.snapshot)).unwrap_or_default();
+    let named = forms::batch_entries(call)?;
+    let instances = published.map(|published| chosen(call, &published.snapshot, &named)).unwrap_or_default();
     let edit = match edit {
         BatchEdit::Put => MetadataEdit::Put(metadata),
         BatchEdit::Remove => MetadataEdit::Remove(metadata.iter().map(|(key, _)| key.to_owned()).collect()),
     };
     if !instances.is_empty() {
         let ids = instances.iter().map(|instance| instance.metadata_id()).collect();
-        call.app.naming.batch_metadata(service, ids, edit).await?;
+        let limits = &call.app.limits;
+        let limit = if limits.check { limits.metadata_length } else { usize::MAX };
+        call.app.naming.batch_metadata(service, ids, edit, limit).await?;
     }
     Ok(Updated { updated: instances.iter().map(|instance| described(instance)).collect() })
 }
 
 /// The instances that a batch names and that exist; all of the service when it names none.
-fn chosen(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<Arc<Instance>> {
+fn chosen(
+    call: &Call<'_>,
+    snapshot: &ServiceSnapshot,
+    named: &HashSet<(String, u16, String)>,
+) -> Vec<Arc<Instance>> {
     let kind = match call.params.or("consistencyType", "") {
         "ephemeral" => Some(true),
         "persist" => Some(false),
         _ => None,
     };
-    let named = forms::batch_entries(call);
-    let wanted = |instance: &Instance| match &named {
-        None => true,
-        Some(entries) => entries.iter().any(|entry| {
-            let cluster = entry.cluster_name.as_deref().unwrap_or(muster_core::ids::DEFAULT_CLUSTER);
-            *entry.ip == *instance.ip
-                && f64::from(instance.port) == entry.port.0
-                && *cluster == *instance.cluster
-        }),
+    let wanted = |one: &Instance| {
+        named.is_empty() || named.contains(&(one.ip.to_string(), one.port, one.cluster.to_string()))
     };
     let of_kind = |instance: &Instance| kind.is_none_or(|ephemeral| instance.ephemeral == ephemeral);
     snapshot.instances.iter().filter(|i| of_kind(i) && wanted(i)).cloned().collect()

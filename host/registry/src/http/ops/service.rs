@@ -6,10 +6,12 @@ use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms::{self, ServiceForm};
 use crate::http::views::SelectorView;
+use muster_core::access::{Action, Who};
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::service::{ClusterSettings, ServiceMetadata};
+use muster_wasm::PluginHost;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -89,10 +91,19 @@ pub(crate) struct ClusterDetail {
 
 /// The details of a published service.
 pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> Detail {
+    detail_for(&call.who, &call.app.plugins, snapshot)
+}
+
+/// Returns the details of a service as `who` may see them.
+pub(crate) fn detail_for(who: &Who, plugins: &PluginHost, snapshot: Arc<ServiceSnapshot>) -> Detail {
+    let may_write = who.may(Action::Write, &(&snapshot.key).into());
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let clusters = snapshot.clusters().into_keys().map(|name| {
         let settings = stored.clusters.get(name).cloned().unwrap_or_default();
-        let checker = checker::shown(call.app, &settings.checker);
+        let mut checker = checker::shown(plugins, &settings.checker);
+        if !may_write {
+            checker::hide_headers(&mut checker);
+        }
         ClusterDetail { name: name.to_owned(), settings, checker }
     });
     Detail {
@@ -131,14 +142,6 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
     Ok(())
-}
-
-/// Bare names of the services of one group, sorted.
-pub(crate) fn names_of_group(call: &Call<'_>) -> Vec<String> {
-    let group = call.params.or("groupName", muster_core::ids::DEFAULT_GROUP);
-    let services = call.app.published().of_namespace(forms::namespace(call));
-    let keys = services.iter().map(|service| &service.snapshot.key);
-    keys.filter(|key| key.group() == group && call.sees(*key)).map(|key| key.name().to_owned()).collect()
 }
 
 #[cfg(test)]

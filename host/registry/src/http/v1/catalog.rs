@@ -3,19 +3,21 @@
 use super::ADMIN;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::forms;
 use crate::http::ops::{catalog as ops, service};
 use crate::http::params::is_true;
 use crate::http::reply;
 use crate::http::router::{ANY, GET, Outcome, Run, Table};
 use crate::http::views::ClusterView;
+use crate::http::{forms, long_reply};
 use crate::wire::Hosts;
+use muster_protocols::later;
+use serde::Serialize;
 use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.read(ADMIN, GET, "/v1/ns/catalog/service", Run::Now(detail));
     table.read(ADMIN, ANY, "/v1/ns/catalog/instances", Run::Now(instances));
-    table.read(ADMIN, ANY, "/v1/ns/catalog/services", Run::Now(services));
+    table.read(ADMIN, ANY, "/v1/ns/catalog/services", later!(services));
 }
 
 fn detail(call: &Call<'_>) -> Outcome {
@@ -46,15 +48,20 @@ fn instances(call: &Call<'_>) -> Outcome {
     reply::json(&json!({ "list": hosts, "count": found.len() }))
 }
 
-fn services(call: &Call<'_>) -> Outcome {
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ServicesView {
+    count: usize,
+    service_list: ops::ServiceList,
+}
+
+async fn services(call: &Call<'_>) -> Outcome {
     let flag = |name| call.params.get(name).is_some_and(is_true);
-    let found = ops::services(call, flag("hasIpCount"))?;
-    let page = forms::page(call, 1, 20)?;
-    let shown = page.of(&found).iter();
-    if flag("withInstances") {
-        let services: Vec<_> = shown.map(|one| ops::with_hosts(call, &one.snapshot)).collect();
-        return reply::json(&services);
+    let (page, with_hosts) = (forms::page(call, 1, 20)?, flag("withInstances"));
+    let (count, service_list) = ops::services(call, page, flag("hasIpCount"), with_hosts).await?;
+    let items = service_list.items();
+    if with_hosts {
+        return long_reply::json(call, items, service_list).await;
     }
-    let lines: Vec<_> = shown.map(|one| ops::ServiceLine::from(&*one.snapshot)).collect();
-    reply::json(&json!({ "count": found.len(), "serviceList": lines }))
+    long_reply::json(call, items, ServicesView { count, service_list }).await
 }

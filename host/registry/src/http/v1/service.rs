@@ -1,17 +1,21 @@
 //! `/v1/ns/service` and `/v1/ns/cluster`.
 
 use super::ADMIN;
+use crate::catalog::{NamePattern, Search};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::forms;
 use crate::http::ops::{catalog, service as ops, subscribers};
 use crate::http::reply;
 use crate::http::router::{DELETE, GET, Outcome, POST, PUT, Run, Table};
 use crate::http::views::{SelectorView, SubscriberView};
+use crate::http::{forms, long_reply};
 use muster_cluster::Aggregated;
+use muster_core::ServiceKey;
 use muster_core::instance::Metadata;
+use muster_protocols::http::Page;
 use muster_protocols::later;
-use serde::Serialize;
+use serde::ser::SerializeStruct;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -21,8 +25,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
     table.write(ADMIN, DELETE, path, later!(delete));
     table.write(ADMIN, PUT, path, later!(update));
     table.read(ADMIN, GET, path, Run::Now(detail));
-    table.read(ADMIN, GET, "/v1/ns/service/list", Run::Now(list));
-    table.read(ADMIN, GET, "/v1/ns/service/names", Run::Now(names));
+    table.read(ADMIN, GET, "/v1/ns/service/list", later!(list));
+    table.read(ADMIN, GET, "/v1/ns/service/names", later!(names));
     table.read(ADMIN, GET, "/v1/ns/service/subscribers", later!(subscribers));
     table.read(ADMIN, GET, "/v1/ns/service/selector/types", Run::Now(|_| reply::rest(&["none", "label"])));
     table.write(ADMIN, PUT, "/v1/ns/cluster", later!(update_cluster));
@@ -79,42 +83,42 @@ fn detail(call: &Call<'_>) -> Outcome {
 }
 
 #[derive(Serialize)]
-struct NameList<'a> {
+struct NameList {
     count: usize,
-    doms: &'a [String],
+    doms: catalog::Names,
 }
 
-fn list(call: &Call<'_>) -> Outcome {
-    let page = forms::required_page(call)?;
-    let names = ops::names_of_group(call);
-    reply::json(&NameList { count: names.len(), doms: page.of(&names) })
+async fn list(call: &Call<'_>) -> Outcome {
+    let (count, doms) = catalog::names_of_group(call, forms::required_page(call)?).await?;
+    long_reply::json(call, doms.items(), NameList { count, doms }).await
 }
 
 /// Names by namespace, under both keys that versions of Nacos have used.
-#[derive(Serialize)]
-struct AllNames<'a> {
-    services: &'a BTreeMap<&'a str, Vec<String>>,
-    #[serde(rename = "META-INF/services")]
-    services_old: &'a BTreeMap<&'a str, Vec<String>>,
-    count: usize,
+struct AllNames(Vec<ServiceKey>);
+
+impl Serialize for AllNames {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut services: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for key in &self.0 {
+            services.entry(key.namespace()).or_default().push(key.as_grouped());
+        }
+        services.values_mut().for_each(|names| names.sort_unstable());
+        let mut object = serializer.serialize_struct("AllNames", 3)?;
+        object.serialize_field("services", &services)?;
+        object.serialize_field("META-INF/services", &services)?;
+        object.serialize_field("count", &self.0.len())?;
+        object.end()
+    }
 }
 
-fn names(call: &Call<'_>) -> Outcome {
-    let namespace = call.params.get("namespaceId");
-    let pattern = catalog::pattern(call.params.get("expr"))?;
-    let all = call.app.published().all();
-    let mut found: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for key in all.iter().map(|service| &service.snapshot.key) {
-        let wanted = namespace.is_none_or(|namespace| namespace == key.namespace())
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(key.name()))
-            && call.sees(key);
-        if wanted {
-            found.entry(key.namespace()).or_default().push(key.grouped());
-        }
-    }
-    found.values_mut().for_each(|names| names.sort_unstable());
-    let count = found.values().map(Vec::len).sum();
-    reply::json(&AllNames { services: &found, services_old: &found, count })
+async fn names(call: &Call<'_>) -> Outcome {
+    let search = Search {
+        namespace: call.params.get("namespaceId").map(str::to_owned),
+        name_pattern: NamePattern::new(call.params.get("expr"))?,
+        ..Search::default()
+    };
+    let found = catalog::find(call, search, Page { number: 1, size: usize::MAX }).await?;
+    long_reply::json(call, found.total, AllNames(found.keys)).await
 }
 
 #[derive(Serialize)]

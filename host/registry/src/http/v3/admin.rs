@@ -2,13 +2,13 @@
 
 use super::V3;
 use crate::http::call::Call;
-use crate::http::forms;
 use crate::http::ops::instance::BatchEdit;
 use crate::http::ops::{catalog, checker, client, instance, operator, service, subscribers};
 use crate::http::reply;
 use crate::http::router::{DELETE, GET, Outcome, POST, PUT, Run, Table};
 use crate::http::v2::{self, each};
 use crate::http::views::{PageView, SubscriberViewV3, address_of};
+use crate::http::{forms, long_reply};
 use crate::wire::Hosts;
 use muster_cluster::Aggregated;
 use muster_core::access::Thing;
@@ -50,7 +50,7 @@ fn service_routes(table: &mut Table<'_>) {
     table.write(V3, PUT, path(""), later!(v2::update_service));
     table.write(V3, DELETE, path(""), later!(v2::delete_service));
     table.read(V3, GET, path(""), Run::Now(v2::service_detail));
-    table.read(V3, GET, path("/list"), Run::Now(service_list));
+    table.read(V3, GET, path("/list"), later!(service_list));
     table.read(V3, GET, path("/subscribers"), later!(subscribers));
     table.read(V3, GET, path("/selector/types"), Run::Now(|_| reply::data(&["none", "label"])));
     table.write(V3, PUT, "/v3/admin/ns/cluster", later!(update_cluster));
@@ -93,22 +93,19 @@ fn list(call: &Call<'_>) -> Outcome {
     reply::data(&Hosts { service: &key, instances: &found, all_healthy: false })
 }
 
-fn service_list(call: &Call<'_>) -> Outcome {
+async fn service_list(call: &Call<'_>) -> Outcome {
     let flag = |name| call.params.flag(name, call.spelling()).map(|given| given.unwrap_or(false));
     let page = forms::page(call, 1, 100)?;
-    let found = catalog::services(call, flag("ignoreEmptyService")?)?;
-    let shown = page.of(&found).iter();
-    let page_items: Vec<Value> = if flag("withInstances")? {
-        shown.map(|one| json!(catalog::with_hosts(call, &one.snapshot))).collect()
-    } else {
-        shown.map(|one| json!(catalog::ServiceLine::from(&*one.snapshot))).collect()
-    };
-    reply::data(&PageView {
-        total_count: found.len(),
+    let (total_count, page_items) =
+        catalog::services(call, page, flag("ignoreEmptyService")?, flag("withInstances")?).await?;
+    let items = page_items.items();
+    let view = PageView {
+        total_count,
         page_number: page.number,
-        pages_available: page.pages(found.len()),
+        pages_available: page.pages(total_count),
         page_items,
-    })
+    };
+    long_reply::json(call, items, reply::enveloped(view)).await
 }
 
 async fn subscribers(call: &Call<'_>) -> Outcome {
@@ -118,7 +115,11 @@ async fn subscribers(call: &Call<'_>) -> Outcome {
         total_count: found.len(),
         page_number: page.number,
         pages_available: page.pages(found.len()),
-        page_items: page.of(&found).iter().map(|one| SubscriberViewV3::from(&*one.subscription)).collect(),
+        page_items: page
+            .of(&found)
+            .iter()
+            .map(|one| SubscriberViewV3::from(&*one.subscription))
+            .collect::<Vec<_>>(),
     };
     reply::data(&Aggregated { value, missing })
 }

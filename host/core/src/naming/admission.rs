@@ -1,0 +1,99 @@
+//! Checks requests against the [`Quotas`](super::Quotas) before they change anything.
+
+use super::Naming;
+use super::quota::{QuotaExceeded, Resource, Usage};
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::Metadata;
+use crate::validate::metadata_length;
+use std::sync::Arc;
+
+impl Naming {
+    /// Checks that `service` exists, or that its namespace has room for it.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if the namespace is full.
+    pub fn check_service_quota(&self, service: &ServiceKey) -> Result<(), QuotaExceeded> {
+        if self.registry.services.contains_key(service) {
+            return Ok(());
+        }
+        let wanted = self.registry.usage.namespace(service.namespace()).services + 1;
+        let limit = self.options.quotas.services_per_namespace;
+        QuotaExceeded::check(wanted, limit, "services in this namespace", "max-services-per-namespace")
+    }
+
+    /// Checks that `cluster` has stored settings, or that its service has room for them.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if too many other clusters have settings.
+    pub fn check_cluster_quota(&self, service: &ServiceKey, cluster: &str) -> Result<(), QuotaExceeded> {
+        let stored = self.registry.metadata.get(service).map(|stored| &stored.clusters);
+        if stored.is_some_and(|clusters| clusters.contains_key(cluster)) {
+            return Ok(());
+        }
+        let wanted = stored.map_or(0, |clusters| clusters.len()) + 1;
+        let limit = self.options.quotas.clusters_per_service;
+        QuotaExceeded::check(
+            wanted,
+            limit,
+            "clusters with settings in this service",
+            "max-clusters-per-service",
+        )
+    }
+
+    /// Checks that adding `pairs` makes none of these overlays grow beyond `limit` UTF-16 units.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if one would.
+    pub fn check_overlay_growth(
+        &self,
+        service: &ServiceKey,
+        metadata_ids: &[String],
+        pairs: &Metadata,
+        limit: usize,
+    ) -> Result<(), QuotaExceeded> {
+        let Some(overlays) = self.registry.overlays.get(service) else { return Ok(()) };
+        for overlay in metadata_ids.iter().filter_map(|id| overlays.get(id)) {
+            let merged = metadata_length(&overlay.metadata.iter().chain(pairs.iter()).collect());
+            if merged > metadata_length(&overlay.metadata) {
+                QuotaExceeded::check(
+                    merged,
+                    limit,
+                    "characters in the metadata of an instance",
+                    "metadata-limit",
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the namespace of `service` has room for another persistent instance.
+    pub(super) fn check_persistent_quota(&self, service: &ServiceKey) -> Result<(), QuotaExceeded> {
+        self.check_service_quota(service)?;
+        QuotaExceeded::check(
+            self.registry.usage.namespace(service.namespace()).persistent_instances + 1,
+            self.options.quotas.persistent_instances_per_namespace,
+            "persistent instances in this namespace",
+            "max-persistent-instances-per-namespace",
+        )
+    }
+
+    /// Checks that `client` at `address` has room for `more`, and returns the usage to charge; none without an address, or
+    /// if nothing is added.
+    pub(super) fn check_client_quota(
+        &mut self,
+        address: Option<&str>,
+        client: &ClientId,
+        resource: Resource,
+        more: usize,
+    ) -> Result<Option<Arc<Usage>>, QuotaExceeded> {
+        let Some(address) = address.filter(|_| more > 0) else { return Ok(None) };
+        let usage = self.registry.usage.of(address, client);
+        let checked = usage.check(&self.options.quotas, resource, more);
+        if let Err(error) = &checked
+            && usage.should_warn()
+        {
+            tracing::warn!(address, %error, "a client reached a limit; further refusals are not logged");
+        }
+        checked.map(|()| Some(usage))
+    }
+}

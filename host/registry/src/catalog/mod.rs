@@ -1,0 +1,196 @@
+//! Lists and searches of services, for HTTP and gRPC.
+//!
+//! A page is read by position from the index of its namespace. Whatever has to look at many services, or to run a regular
+//! expression, runs on a blocking thread.
+
+mod pattern;
+mod slots;
+
+pub(crate) use pattern::{NamePattern, PatternError};
+pub(crate) use slots::Busy;
+
+use crate::naming::{Published, SortedKeys};
+use muster_core::ServiceKey;
+use muster_core::access::{Action, Place, Thing, Who};
+use muster_protocols::http::Page;
+use slots::{Slot, Slots};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Maximum number of items that a serving thread scans or encodes for one request: a few milliseconds of work.
+pub(crate) const MAX_INLINE_ITEMS: usize = 2_000;
+/// How long a search may run. A regular expression can take far longer on a name than on its own text.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a search has no result.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SearchError {
+    #[error(transparent)]
+    Pattern(#[from] PatternError),
+    #[error(transparent)]
+    Busy(#[from] Busy),
+    #[error("the search took more than {SEARCH_TIMEOUT:?}; use a simpler pattern")]
+    TimedOut,
+    #[error(transparent)]
+    Failed(#[from] tokio::task::JoinError),
+}
+
+/// The sender of a request.
+#[derive(Clone, Debug)]
+pub(crate) struct Caller {
+    pub(crate) who: Who,
+    pub(crate) address: String,
+}
+
+impl Caller {
+    /// Returns whose slots it uses: its user's, or its address's without a login.
+    fn name(&self) -> &str {
+        self.who.name().unwrap_or(&self.address)
+    }
+}
+
+/// Selects services. Those that the caller may not read are always left out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Search {
+    /// None selects all namespaces.
+    pub(crate) namespace: Option<String>,
+    /// An exact group; none selects all.
+    pub(crate) group: Option<String>,
+    pub(crate) group_pattern: NamePattern,
+    pub(crate) name_pattern: NamePattern,
+    pub(crate) skip_empty: bool,
+}
+
+/// One page of a search, sorted by namespace, group and name.
+#[derive(Debug, Default)]
+pub(crate) struct ServicePage {
+    /// The number of services on all pages.
+    pub(crate) total: usize,
+    pub(crate) keys: Vec<ServiceKey>,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Catalog {
+    published: Arc<Published>,
+    searches: Slots,
+    /// Separate from `searches`, because a slow reader holds these.
+    downloads: Slots,
+}
+
+impl Catalog {
+    pub(crate) fn new(published: Arc<Published>) -> Self {
+        Self { published, searches: Slots::new(16, 2), downloads: Slots::new(32, 4) }
+    }
+
+    /// Returns one page of the services that `search` selects.
+    pub(crate) async fn find(
+        &self,
+        caller: &Caller,
+        search: Search,
+        page: Page,
+    ) -> Result<ServicePage, SearchError> {
+        let start = page.number.saturating_sub(1).saturating_mul(page.size);
+        let wanted = start..start.saturating_add(page.size);
+        if let Some(found) = search.run_inline(&self.published, &caller.who, wanted.clone()) {
+            return found;
+        }
+        let (published, who, cancel) = (self.published.clone(), caller.who.clone(), CancellationToken::new());
+        let _stop_with_request = cancel.clone().drop_guard();
+        self.offload(caller, move || search.scan(&published, &who, wanted, || cancel.is_cancelled())).await?
+    }
+
+    /// Runs `work` on a blocking thread, in one of the caller's slots.
+    pub(crate) async fn offload<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, SearchError> {
+        let slot = self.searches.acquire(caller.name()).await?;
+        let task = tokio::task::spawn_blocking(move || {
+            let _slot = slot;
+            work()
+        });
+        Ok(tokio::time::timeout(SEARCH_TIMEOUT, task).await.map_err(|_| SearchError::TimedOut)??)
+    }
+
+    /// Waits for a slot in which to stream a long response.
+    pub(crate) async fn download_slot(&self, caller: &Caller) -> Result<Slot, Busy> {
+        self.downloads.acquire(caller.name()).await
+    }
+}
+
+impl Search {
+    /// Runs the search if that is cheap; returns none otherwise.
+    fn run_inline(
+        &self,
+        published: &Published,
+        who: &Who,
+        wanted: Range<usize>,
+    ) -> Option<Result<ServicePage, SearchError>> {
+        let namespace = self.namespace.as_deref()?;
+        let (keys, positions) = self.candidates(published, namespace);
+        let group = self.group.as_deref().unwrap_or("*");
+        let may_read_all =
+            who.may(Action::Read, &Place { group, ..Place::all_in(Thing::Services, namespace) });
+        let patterns = [&self.group_pattern, &self.name_pattern];
+        if may_read_all && patterns.into_iter().all(NamePattern::is_empty) {
+            let position = |offset: usize| positions.start + offset.min(positions.len());
+            let page = position(wanted.start)..position(wanted.end);
+            let is_short = page.len() <= MAX_INLINE_ITEMS;
+            return is_short.then(|| {
+                Ok(ServicePage { total: positions.len(), keys: keys.range(page).cloned().collect() })
+            });
+        }
+        let is_cheap =
+            positions.len() <= MAX_INLINE_ITEMS && patterns.into_iter().all(NamePattern::is_literal);
+        is_cheap.then(|| self.scan(published, who, wanted, || false))
+    }
+
+    /// Looks at every candidate, and keeps the matches at the `wanted` positions.
+    fn scan(
+        &self,
+        published: &Published,
+        who: &Who,
+        wanted: Range<usize>,
+        is_cancelled: impl Fn() -> bool,
+    ) -> Result<ServicePage, SearchError> {
+        let (group, name) = (self.group_pattern.compile()?, self.name_pattern.compile()?);
+        let mut page = ServicePage::default();
+        for namespace in self.namespace.clone().map_or_else(|| published.namespaces(), |one| [one].into()) {
+            let (keys, positions) = self.candidates(published, &namespace);
+            let may_read_all = who.may(Action::Read, &Place::all_in(Thing::Services, &namespace));
+            for key in
+                keys.range(positions).filter(|key| may_read_all || who.may(Action::Read, &(*key).into()))
+            {
+                if is_cancelled() {
+                    return Err(SearchError::TimedOut);
+                }
+                if group.matches(key.group()) && name.matches(key.name()) {
+                    page.keys.extend(wanted.contains(&page.total).then(|| key.clone()));
+                    page.total += 1;
+                }
+            }
+        }
+        Ok(page)
+    }
+
+    /// Returns the index to read, and the positions of the selected group in it.
+    fn candidates(&self, published: &Published, namespace: &str) -> (SortedKeys, Range<usize>) {
+        let index = published.index(namespace);
+        let keys = if self.skip_empty { index.with_instances } else { index.all };
+        let positions = match self.group.as_deref() {
+            Some(group) => {
+                keys.partition_point(|key| key.group() < group)
+                    ..keys.partition_point(|key| key.group() <= group)
+            }
+            None => 0..keys.partition_point(|_| true),
+        };
+        (keys, positions)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,61 @@
+//! Shares the fuzzy watch patterns of a node among its users.
+
+use arcstr::ArcStr;
+use muster_core::access::Thing;
+use muster_core::fuzzy::Pattern;
+use muster_core::naming::Quotas;
+use std::collections::BTreeMap;
+
+/// A pattern, charged to the first who watched it. Further watchers cost nothing.
+#[derive(Debug)]
+pub(super) struct OwnedPattern {
+    pub(super) pattern: Pattern,
+    /// None without a login.
+    pub(super) user: Option<ArcStr>,
+}
+
+/// The verdict on a new pattern.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Admission {
+    Accept,
+    /// Accept it in place of this pattern.
+    Replace(ArcStr),
+    Refuse,
+}
+
+impl OwnedPattern {
+    fn namespace(&self) -> &str {
+        self.pattern.place(Thing::Services).namespace
+    }
+
+    /// Returns who competes for the node's patterns: a user, or a namespace without a login.
+    fn tenant(&self) -> (Option<&str>, &str) {
+        (self.user.as_deref(), if self.user.is_some() { "" } else { self.namespace() })
+    }
+}
+
+/// Decides whether `new` may join `patterns`. On a full node the tenant with the most gives way to one with fewer.
+pub(super) fn admit(
+    patterns: &BTreeMap<ArcStr, OwnedPattern>,
+    new: &OwnedPattern,
+    quotas: &Quotas,
+) -> Admission {
+    let own =
+        patterns.values().filter(|other| other.user == new.user && other.namespace() == new.namespace());
+    if own.count() >= quotas.fuzzy_patterns {
+        return Admission::Refuse;
+    }
+    if patterns.len() < quotas.fuzzy_patterns_per_node {
+        return Admission::Accept;
+    }
+    let mut by_tenant = BTreeMap::<_, Vec<&ArcStr>>::new();
+    for (text, pattern) in patterns {
+        by_tenant.entry(pattern.tenant()).or_default().push(text);
+    }
+    // With a lead of only one, the two would displace each other for ever.
+    let wanted = by_tenant.get(&new.tenant()).map_or(0, Vec::len) + 1;
+    let heaviest = by_tenant.values().max_by_key(|texts| texts.len()).filter(|texts| texts.len() > wanted);
+    heaviest
+        .and_then(|texts| texts.last())
+        .map_or(Admission::Refuse, |text| Admission::Replace((*text).clone()))
+}

@@ -1,0 +1,26 @@
+//! Responses that may be long. Those are encoded on a blocking thread while the client reads them.
+
+use super::call::Call;
+use super::error::ApiError;
+use super::reply;
+use super::router::Outcome;
+use crate::catalog::{Caller, MAX_INLINE_ITEMS};
+use serde::Serialize;
+
+/// Returns the sender of the request.
+pub(crate) fn caller(call: &Call<'_>) -> Caller {
+    Caller { who: call.who.clone(), address: call.client() }
+}
+
+/// Responds with `value`, which takes about as long to encode as `items` instances.
+pub(crate) async fn json(call: &Call<'_>, items: usize, value: impl Serialize + Send + 'static) -> Outcome {
+    if items <= MAX_INLINE_ITEMS {
+        return reply::json(&value);
+    }
+    let slot = call.app.lists.catalog().download_slot(&caller(call)).await;
+    let slot = slot.map_err(|busy| ApiError::unavailable(&busy))?;
+    Ok(reply::json_while_sent(move |source| {
+        let _slot = slot;
+        serde_json::to_writer(source, &value)
+    }))
+}
