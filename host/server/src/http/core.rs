@@ -53,6 +53,8 @@ pub(super) fn routes(table: &mut Routes<'_, Core>) {
         Run::Now(|call| reply::data(own(call)?.state.word())),
     );
     table.read(V3, GET, path("cluster/node/list"), Run::Now(node_list));
+    // Nacos lists the id generators of its embedded database, and none with an external one.
+    table.read(V3, GET, path("ops/ids"), Run::Now(|_| reply::data(&json!([]))));
     table.open(V3, GET, path("state"), Run::Now(|call| reply::data(&state(call))));
     table.open(V3, GET, path("state/liveness"), Run::Now(|_| Ok(reply::data_ok())));
     table.open(V3, GET, path("state/readiness"), Run::Now(readiness));

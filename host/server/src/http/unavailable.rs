@@ -8,8 +8,16 @@ use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply::{self, Reply};
 use muster_registry::http::V1_NAMING;
 
-/// Paths of Nacos, and what is behind them.
+const LOG_LEVELS: &str = "changing log levels over HTTP";
+
+/// Paths of Nacos, and what is behind them. The first match counts.
 const LACKING: &[(&str, &str)] = &[
+    ("/v1/cs/ops/log", LOG_LEVELS),
+    ("/v3/admin/cs/ops/log", LOG_LEVELS),
+    ("/v1/core/ops/log", LOG_LEVELS),
+    ("/v2/core/ops/log", LOG_LEVELS),
+    ("/v3/admin/core/ops/log", LOG_LEVELS),
+    ("/v3/admin/core/plugin", "managing Nacos's Java plugins (`muster plugin list` shows Muster's own)"),
     ("/v1/cs/", "this part of configuration management"),
     ("/v2/cs/", "this part of configuration management"),
     ("/v3/client/cs/", "this part of configuration management"),
@@ -20,16 +28,16 @@ const LACKING: &[(&str, &str)] = &[
     ("/v1/console/", "the console"),
     ("/v2/console/", "the console"),
     ("/v3/console/", "the console"),
-    ("/v1/core/", "cluster management"),
-    ("/v2/core/", "cluster management"),
-    ("/v3/admin/core/", "cluster management"),
+    ("/v1/core/", "this part of cluster management"),
+    ("/v2/core/", "this part of cluster management"),
+    ("/v3/admin/core/", "this part of cluster management"),
     ("/v3/admin/ai/", "the MCP registry"),
     ("/v3/client/ai/", "the MCP registry"),
     ("/v1/ns/raft/", "the old raft protocol"),
     ("/v1/ns/distro/", "the old distro protocol"),
-    ("/v1/ns/operator/log", "changing log levels over HTTP"),
-    ("/v1/ns/ops/log", "changing log levels over HTTP"),
-    ("/v3/admin/ns/ops/log", "changing log levels over HTTP"),
+    ("/v1/ns/operator/log", LOG_LEVELS),
+    ("/v1/ns/ops/log", LOG_LEVELS),
+    ("/v3/admin/ns/ops/log", LOG_LEVELS),
 ];
 
 /// The answer to a path that no route has, or only for other methods.
@@ -83,6 +91,13 @@ mod tests {
         }
         for path in ["/v9/x", "/index.html", "/v3/client/x"] {
             assert_eq!(status(path), StatusCode::NOT_FOUND, "{path}");
+        }
+    }
+
+    #[test]
+    fn no_reason_is_shadowed_by_a_more_general_one() {
+        for (at, (path, _)) in LACKING.iter().enumerate() {
+            assert!(!LACKING[..at].iter().any(|(prefix, _)| path.starts_with(prefix)), "{path}");
         }
     }
 }
