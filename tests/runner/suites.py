@@ -30,7 +30,7 @@ class Suite:
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
-SDK_MODULES = (*(sdk.replace("-", "_") for sdk in SDKS), "fuzzy", "grpc_health", "login", "redo", "tls")
+SDK_MODULES = (*(sdk.replace("-", "_") for sdk in SDKS), "fuzzy", "grpc_health", "java_maintainer", "login", "redo", "tls")
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
 
@@ -96,8 +96,8 @@ EXTENDED = [
     ),
     Suite(
         "sdks",
-        "nine unmodified SDKs in five languages, and the compatibility matrix",
-        tools=(*SDKS, "java-2.3"),
+        "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
+        tools=(*SDKS, "java-2.3", "java-maintainer"),
         tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
         before=(scenarios.clear_sdk_results,),
         after=(scenarios.compatibility_matrix,),
@@ -150,6 +150,7 @@ CPU_HEAVY = (
     "conformance::*::many_broken_requests_*",
     "conformance::config_long::*",
     "conformance::config_disk::*",
+    "conformance::naming_limits::oversized_*",
 )
 HEAVY_THREADS = 2
 

@@ -10,6 +10,7 @@ mod drills;
 mod everyone;
 mod fuzzy;
 mod grpc_health;
+mod java_maintainer;
 mod lasting;
 mod life;
 mod login;
