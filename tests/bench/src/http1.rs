@@ -4,7 +4,8 @@ use crate::wait::in_time;
 use anyhow::Context;
 use memchr::memmem;
 use std::net::SocketAddr;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use std::ops::Range;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 const BUFFER_SIZE: usize = 64 * 1024;
@@ -43,7 +44,9 @@ impl Connection {
             "{}",
             String::from_utf8_lossy(&self.buffer[..filled])
         );
-        let mut remaining = content_length(head)?;
+        let Some(mut remaining) = content_length(head)? else {
+            return self.read_chunked(head_length..filled, limit).await;
+        };
         let mut chunk = &self.buffer[head_length..filled];
         self.body.clear();
         loop {
@@ -57,6 +60,25 @@ impl Connection {
             chunk = &self.buffer[..read];
         }
     }
+
+    /// Reads a chunked body whose first bytes are at `start` in the buffer.
+    async fn read_chunked(&mut self, start: Range<usize>, limit: usize) -> anyhow::Result<&[u8]> {
+        let mut input = BufReader::new(AsyncReadExt::chain(&self.buffer[start], &mut self.stream));
+        let (mut line, mut chunk) = (String::new(), Vec::new());
+        self.body.clear();
+        loop {
+            line.clear();
+            input.read_line(&mut line).await?;
+            let length =
+                usize::from_str_radix(line.trim_end(), 16).context("the response has no next chunk")?;
+            chunk.resize(length + "\r\n".len(), 0);
+            input.read_exact(&mut chunk).await?;
+            if length == 0 {
+                return Ok(&self.body);
+            }
+            self.body.extend_from_slice(&chunk[..length.min(limit - self.body.len())]);
+        }
+    }
 }
 
 /// Sends one request on a new connection and returns the response body.
@@ -67,10 +89,10 @@ pub(crate) async fn fetch(address: SocketAddr, request: &[u8]) -> anyhow::Result
     .await
 }
 
-fn content_length(head: &str) -> anyhow::Result<usize> {
+fn content_length(head: &str) -> anyhow::Result<Option<usize>> {
     let mut headers = head.lines().filter_map(|line| line.split_once(':'));
     let length = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
-    Ok(length.context("the response has no Content-Length")?.1.trim().parse()?)
+    Ok(length.map(|(_, value)| value.trim().parse()).transpose()?)
 }
 
 #[cfg(test)]

@@ -18,6 +18,11 @@ impl Series {
         Self { summary: format!("{} {unit}", number(median(values.iter().copied()))), values }
     }
 
+    /// Compares by CPU time per operation.
+    pub(crate) fn cpu(rounds: &[Round]) -> Self {
+        Self::new(rounds.iter().map(|round| round.cpu_us).collect(), "µs CPU")
+    }
+
     /// Compares by rate, and also shows the CPU time per operation.
     pub(crate) fn rates(rounds: &[Round]) -> Self {
         let values: Vec<f64> = rounds.iter().map(|round| round.rate).collect();

@@ -4,12 +4,14 @@ mod access;
 mod checks;
 mod guest;
 mod http;
+mod lists;
 mod memory;
 mod notify;
 mod publish;
 mod restart;
 mod swap;
 mod targets;
+mod tokens;
 
 use crate::context::Context;
 use tokio::runtime::{Builder, Runtime};
@@ -34,6 +36,10 @@ pub(crate) enum Benchmark {
     Targets,
     /// Rollouts of a health check plugin under load
     Swap,
+    /// Lists and searches at ten times the usual size
+    Lists,
+    /// Requests with a token against requests without
+    Tokens,
 }
 
 impl Benchmark {
@@ -55,6 +61,8 @@ impl Benchmark {
             Self::Restart => Runtime::new()?.block_on(restart::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
             Self::Swap => Runtime::new()?.block_on(swap::run(context)),
+            Self::Lists => Runtime::new()?.block_on(lists::run(context)),
+            Self::Tokens => Runtime::new()?.block_on(tokens::run(context)),
         }
     }
 }
