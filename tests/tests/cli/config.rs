@@ -190,6 +190,7 @@ fn a_file_follows_a_configuration() {
     let (node, folder) = (Node::start(), tempfile::tempdir().expect("a folder"));
     let (source, copy) = (folder.path().join("source"), folder.path().join("copy"));
     let [source, copy] = [&source, &copy].map(|path| path.to_str().expect("a path"));
+    std::os::unix::fs::symlink("target", copy).expect("a link");
     std::fs::write(copy, "a: 0").expect("written");
     std::fs::set_permissions(copy, Permissions::from_mode(0o644)).expect("a mode");
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
@@ -206,6 +207,7 @@ fn a_file_follows_a_configuration() {
     assert!(status.success() && said.contains("app.yaml is not there"), "{said}");
     assert_eq!(std::fs::read_to_string(copy).expect("a copy"), "a: 1");
     assert_eq!(std::fs::metadata(copy).expect("a copy").mode() & 0o777, 0o644, "others still read it");
+    assert!(std::path::Path::new(copy).is_symlink(), "the link stays");
 }
 
 #[test]

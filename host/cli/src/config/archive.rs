@@ -47,7 +47,8 @@ pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<()
     let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &place.namespace)];
     let path = format!("{PATH}/config/export?{}", encoded(fields));
     let failed = |error: std::io::Error| format!("{}: {error}", file.display());
-    let mut new = AtomicFile::create(&file, PRIVATE).map_err(failed)?;
+    let mut new =
+        super::follow_links(&file).and_then(|target| AtomicFile::create(&target, PRIVATE)).map_err(failed)?;
     let mut take = |piece: &[u8]| new.write_all(piece).map_err(|error| error.to_string());
     place.server.stream(&path, &mut take).await?;
     let count = archive::count(BufReader::new(new.as_file()))

@@ -19,7 +19,7 @@ pub(crate) struct Listen {
     #[command(flatten)]
     of: Of,
     /// Write each new text into this file; whoever reads it finds the old or the new one, whole. A file that is there keeps
-    /// its owner and mode; a new one is for this user alone
+    /// its owner and mode, and a symbolic link is followed; a new one is for this user alone
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
     /// End after the first change
@@ -80,17 +80,19 @@ async fn changed(of: &Of, md5: &str) -> Result<(), String> {
 }
 
 fn write(file: &Path, text: &str) -> Result<(), String> {
-    let written = AtomicFile::create(file, PRIVATE).and_then(|mut new| {
-        if let Ok(old) = std::fs::metadata(file) {
-            // The application that reads it is seldom the user that runs this. Only root may give a file away, and the group
-            // may still be one of this user's.
-            let _ = fchown(new.as_file(), Some(old.uid()), Some(old.gid()))
-                .or_else(|_| fchown(new.as_file(), None, Some(old.gid())));
-            new.as_file().set_permissions(old.permissions())?;
-        }
-        new.write_all(text.as_bytes())?;
-        new.commit(Fsync::File).map(drop)
-    });
+    let written = super::follow_links(file).and_then(|target| AtomicFile::create(&target, PRIVATE)).and_then(
+        |mut new| {
+            if let Ok(old) = std::fs::metadata(file) {
+                // The application that reads it is seldom the user that runs this. Only root may give a file away, and the group
+                // may still be one of this user's.
+                let _ = fchown(new.as_file(), Some(old.uid()), Some(old.gid()))
+                    .or_else(|_| fchown(new.as_file(), None, Some(old.gid())));
+                new.as_file().set_permissions(old.permissions())?;
+            }
+            new.write_all(text.as_bytes())?;
+            new.commit(Fsync::File).map(drop)
+        },
+    );
     written.map_err(|error| format!("{}: {error}", file.display()))
 }
 

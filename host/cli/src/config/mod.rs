@@ -17,7 +17,8 @@ use hyper::body::Bytes;
 use muster_core::config::canonical_namespace;
 use output::Output;
 use serde_json::Value;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -192,6 +193,22 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
         .map(|()| exit::OK)
     });
     done.map_err(|why| Failure::new(exit::FAILED, why))
+}
+
+/// Returns the path that `path` finally links to, which need not exist. Replacing that file leaves the links in place.
+fn follow_links(path: &Path) -> io::Result<PathBuf> {
+    /// Source: Linux's `MAXSYMLINKS`.
+    const MAX_LINKS: usize = 40;
+    let mut path = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        if !path.is_symlink() {
+            return Ok(path);
+        }
+        let target = path.read_link()?;
+        path.pop();
+        path.push(target);
+    }
+    Err(io::Error::other("too many levels of symbolic links"))
 }
 
 /// A text that was written in a file of the user's, or on standard input.
