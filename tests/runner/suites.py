@@ -151,6 +151,7 @@ CPU_HEAVY = (
     "conformance::config_long::*",
     "conformance::config_disk::*",
     "conformance::naming_limits::oversized_*",
+    "conformance::config_oversized::*",
 )
 HEAVY_THREADS = 2
 

@@ -152,7 +152,10 @@ impl Recorder for Access {
         let behalf = Behalf::of(by, self.0.clock.date());
         Box::pin(async move {
             let answered = behalf.clone().cover(answer).await;
-            let is_done = answered.as_ref().is_ok_and(|reply| reply.status().is_success());
+            let is_done = answered.as_ref().is_ok_and(|reply| {
+                reply.status().is_success()
+                    && reply.extensions().get::<muster_protocols::http::Unchanged>().is_none()
+            });
             if is_done {
                 tracing::info!(target: "muster::audit", by = name.as_deref(), from, what, "changed");
             }

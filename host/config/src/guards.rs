@@ -8,6 +8,9 @@ use muster_core::config::{BETA, GrayRule};
 use muster_protocols::http::params::Spelling;
 use std::collections::BTreeMap;
 
+/// Bounds the work on a value before it is validated; no valid one is as long.
+const MAX_VALUE_BYTES: usize = 256 << 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Field {
     BetaIps,
@@ -64,6 +67,8 @@ impl Field {
 pub(crate) enum GuardError {
     #[error("{0} is not UTF-8 text: send it in UTF-8")]
     Encoding(&'static str),
+    #[error("{0} is longer than {MAX_VALUE_BYTES} bytes")]
+    TooLong(&'static str),
     #[error("{0} is given twice with different values: send it once")]
     Repeated(&'static str),
     #[error("{0} must be true or false")]
@@ -96,6 +101,9 @@ impl<'a> Guards<'a> {
         let mut fields = BTreeMap::new();
         for (name, value) in pairs {
             let Some(field) = Field::named(name) else { continue };
+            if value.len() > MAX_VALUE_BYTES {
+                return Err(GuardError::TooLong(field.name()));
+            }
             let mut value =
                 std::str::from_utf8(value).map_err(|_| GuardError::Encoding(field.name()))?.trim();
             if value.is_empty() {

@@ -1,13 +1,12 @@
 //! What there is, in memory, and who listens to what.
 
 use dashmap::DashMap;
-use muster_core::config::{
-    Config, ConfigKey, Holding, Md5, Namespace, Over, Quota, Quotas, Reader, Scope, Search,
-};
+use muster_core::config::{Config, ConfigKey, Holding, Md5, Namespace, Over, Quota, Quotas, Reader, Scope};
 use muster_core::persist::{Change, Row, RowKey};
 use muster_raft::Follow;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio_util::sync::CancellationToken;
@@ -41,11 +40,26 @@ pub struct Heard {
 /// Hears of a configuration that there is now, or no more.
 type Appearance = dyn Fn(&ConfigKey, bool) + Send + Sync;
 type Listeners = HashMap<u64, Arc<dyn Listener>>;
+/// The configurations of a namespace that have a formal version, by id.
+type Listing = BTreeMap<(u64, ConfigKey), Arc<Config>>;
+
+/// Room in the quotas for a new configuration while it is being written.
+pub(crate) struct Reservation<'a> {
+    index: &'a Index,
+    key: ConfigKey,
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.index.quotas_mut().release(&self.key);
+    }
+}
 
 /// Follows the store. Made before the store is opened, so that nothing is missed.
 #[derive(Default)]
 pub struct Index {
     configs: DashMap<ConfigKey, Arc<Config>>,
+    listings: DashMap<String, Listing>,
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
     listeners: DashMap<ConfigKey, Listeners>,
@@ -101,11 +115,14 @@ impl Index {
         };
         let is_there = |config: Option<&Arc<Config>>| config.is_some_and(|config| config.formal.is_some());
         let (was, is) = (is_there(before.as_ref()), is_there(new.as_ref()));
-        if was != is {
-            self.quotas_mut().count(key, is);
-            if let Some(tell) = self.appearances.get() {
-                tell(key, is);
-            }
+        self.relist(key, before.as_deref(), new.as_ref().filter(|_| is));
+        if before.is_some() != new.is_some() {
+            self.quotas_mut().count(key, new.is_some());
+        }
+        if was != is
+            && let Some(tell) = self.appearances.get()
+        {
+            tell(key, is);
         }
         // Taken out first: a listener may register or leave while it is told.
         let told: Vec<_> =
@@ -113,6 +130,16 @@ impl Index {
         for listener in told {
             listener.changed(key, before.as_deref(), new.as_deref());
         }
+    }
+
+    fn relist(&self, key: &ConfigKey, before: Option<&Config>, listed: Option<&Arc<Config>>) {
+        let mut listing = self.listings.entry(key.namespace().to_owned()).or_default();
+        if let Some(before) = before {
+            listing.remove(&(before.id, key.clone()));
+        }
+        listing.extend(listed.map(|config| ((config.id, key.clone()), config.clone())));
+        drop(listing);
+        self.listings.remove_if(key.namespace(), |_, listing| listing.is_empty());
     }
 
     /// The configuration `key`.
@@ -143,32 +170,47 @@ impl Index {
 
     /// How many with a formal version each namespace has.
     pub fn counts(&self) -> BTreeMap<String, usize> {
-        self.quotas().by_namespace()
+        self.listings.iter().map(|listing| (listing.key().clone(), listing.len())).collect()
     }
 
-    /// What was set for `scope`, and how many configurations with a formal version it has.
+    /// Returns how many configurations with a formal version `namespace` has.
+    pub(crate) fn count_in(&self, namespace: &str) -> usize {
+        self.listings.get(namespace).map_or(0, |listing| listing.len())
+    }
+
+    /// What was set for `scope`, and how many configurations it has.
     pub fn quota(&self, scope: &Scope) -> (Quota, usize) {
         self.quotas().of(scope)
     }
 
-    /// Whether a text of so many bytes may be published as `key`. Publications that are under way at the same time do not count
-    /// each other.
-    ///
-    /// # Errors
-    /// [`Over`]
-    pub fn has_room(&self, key: &ConfigKey, is_gray: bool, bytes: usize) -> Result<(), Over> {
-        self.quotas().check(key, !is_gray && !self.has(key), bytes as u64)
+    /// Checks that the quotas allow content of `bytes` as any version of `key`.
+    pub(crate) fn has_room(&self, key: &ConfigKey, bytes: usize) -> Result<(), Over> {
+        self.quotas().check(key, !self.configs.contains_key(key), bytes as u64)
     }
 
-    pub(super) fn search(&self, search: &Search) -> Vec<(ConfigKey, Arc<Config>)> {
-        let all = self.configs.iter();
-        let mut found: Vec<_> = all
-            .filter(|config| search.wants(config.key(), config.value()))
-            .map(|config| (config.key().clone(), config.value().clone()))
-            .collect();
-        // Each id is somewhere else in memory.
-        found.sort_by_cached_key(|(_, config)| config.id);
-        found
+    /// Like [`Index::has_room`], and counts a new configuration against other writes on this node while the result lives.
+    pub(crate) fn reserve(&self, key: &ConfigKey, bytes: usize) -> Result<Option<Reservation<'_>>, Over> {
+        if !self.quotas().is_enforced() {
+            return Ok(None);
+        }
+        let mut quotas = self.quotas_mut();
+        let is_new = !self.configs.contains_key(key);
+        quotas.check(key, is_new, bytes as u64)?;
+        Ok(is_new.then(|| {
+            quotas.reserve(key);
+            Reservation { index: self, key: key.clone() }
+        }))
+    }
+
+    /// Returns how many configurations with a formal version `namespace` has, and those at the positions `range`, oldest first.
+    pub(crate) fn list(
+        &self,
+        namespace: &str,
+        range: Range<usize>,
+    ) -> (usize, Vec<(ConfigKey, Arc<Config>)>) {
+        let Some(listing) = self.listings.get(namespace) else { return (0, Vec::new()) };
+        let wanted = listing.iter().skip(range.start).take(range.len());
+        (listing.len(), wanted.map(|((_, key), config)| (key.clone(), config.clone())).collect())
     }
 
     /// The configurations with these ids, as far as there are any.
@@ -210,10 +252,10 @@ impl Index {
         self.configs.get(key).is_some_and(|config| config.formal.is_some())
     }
 
-    /// The configurations for everybody that `wants` takes, at most so many.
-    pub fn some(&self, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<ConfigKey> {
-        let all = self.configs.iter().filter(|config| config.formal.is_some() && wants(config.key()));
-        all.take(most).map(|config| config.key().clone()).collect()
+    /// The configurations for everybody in `namespace` that `wants` takes, at most so many.
+    pub fn some(&self, namespace: &str, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<ConfigKey> {
+        let Some(listing) = self.listings.get(namespace) else { return Vec::new() };
+        listing.keys().map(|(_, key)| key).filter(|key| wants(key)).take(most).cloned().collect()
     }
 
     /// Who listens to `key`.
@@ -223,16 +265,17 @@ impl Index {
         all.filter_map(|listener| listener.shown(key, config.as_deref())).collect()
     }
 
-    /// What the clients at `ip` listen to.
-    pub fn listening_from(&self, ip: &str) -> Vec<Heard> {
-        let mut found = Vec::new();
-        for all in &self.listeners {
-            let there = all.values().filter(|listener| listener.is_at(ip));
-            found.extend(
-                there.filter_map(|listener| listener.shown(all.key(), self.get(all.key()).as_deref())),
-            );
-        }
-        found
+    /// Returns at most `most` listeners at `ip`, of the configurations that `wants` takes. Takes time linear in all listeners.
+    pub fn listening_from(&self, ip: &str, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<Heard> {
+        // The map is locked for one configuration at a time, because clients register meanwhile.
+        let keys: Vec<ConfigKey> = self.listeners.iter().map(|all| all.key().clone()).collect();
+        let heard = keys.iter().filter(|key| wants(key)).flat_map(|key| {
+            let (config, all) = (self.get(key), self.listeners.get(key));
+            let there = all.iter().flat_map(|all| all.values()).filter(|listener| listener.is_at(ip));
+            let there: Vec<_> = there.cloned().collect();
+            there.into_iter().filter_map(move |listener| listener.shown(key, config.as_deref()))
+        });
+        heard.take(most).collect()
     }
 
     /// Answers all that wait: the node is going down.

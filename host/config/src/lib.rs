@@ -9,9 +9,11 @@ pub mod archive;
 pub mod encoding;
 pub mod grpc;
 mod guards;
+mod history_limit;
 pub mod http;
 mod index;
 mod integrity;
+mod listener_limit;
 pub mod listening;
 mod poll;
 pub mod syntax;
@@ -19,8 +21,10 @@ mod texts;
 pub mod transfer;
 
 use ahead::Ahead;
+use history_limit::HistoryLimit;
 use index::seen;
 pub use index::{Heard, Index, Listener};
+use listener_limit::ListenerLimit;
 pub use poll::{Asker, Watched};
 
 use ::http::HeaderValue;
@@ -28,7 +32,7 @@ use md5::{Digest, Md5 as Hasher};
 use muster_base::clock::Clock;
 use muster_core::config::{
     Act, Config, ConfigKey, Edit, Given, GrayRule, Keep, Kind, Md5, Namespace, NamespaceAct, Over, Past,
-    Pattern, Quota, Reader, Scope, Search, SyntaxCheck, SyntaxRules, Unfit, Version, check,
+    Pattern, Quota, Reader, Scope, SyntaxCheck, SyntaxRules, Unfit, Version, check, check_notes,
 };
 use muster_core::persist::{Command, Reply, Row, RowKey};
 use muster_raft::{GetError, PastPage, ProposeError, Standing, Store};
@@ -37,16 +41,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use syntax::Mistake;
 use texts::{LONG, Text, Texts};
+use tokio::sync::Semaphore;
 
 /// How much is kept, and what is looked at.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// how long changes of the past are kept. Source: Nacos `nacos.config.retention.days`
     pub past: Duration,
-    /// bytes of texts of the past; when there are more, the oldest go
+    /// bytes of history; above it, the largest namespaces lose their oldest records
     pub past_bytes: u64,
     /// bytes of texts that are kept in memory for the next reader
     pub cache: u64,
+    /// listeners that one address may have
+    pub max_listeners_per_client: usize,
     /// which texts are read before they are published
     pub syntax: SyntaxRules,
 }
@@ -57,6 +64,7 @@ impl Default for Options {
             past: Duration::from_secs(30 * 24 * 3600),
             past_bytes: 256 << 20,
             cache: 32 << 20,
+            max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
         }
     }
@@ -204,6 +212,9 @@ pub struct Configs {
     ahead: Arc<Ahead>,
     /// whether the store is known to append records of the past
     appends: Arc<AtomicBool>,
+    history_limit: Arc<HistoryLimit>,
+    listener_limit: Arc<ListenerLimit>,
+    syntax_checks: Arc<Semaphore>,
     clock: Clock,
     options: Options,
 }
@@ -219,6 +230,10 @@ const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(2);
 /// Texts that are searched at a time: a search that nobody waits for any more ends after so many.
 const SEARCHED: usize = 256;
+/// Larger content is parsed on a blocking thread.
+const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
+/// Syntax checks on blocking threads at a time, which bounds their memory.
+const MAX_SYNTAX_CHECKS: usize = 4;
 
 impl Configs {
     /// Over `index`, which follows `store`.
@@ -226,6 +241,9 @@ impl Configs {
         Self {
             index,
             texts: Arc::new(Texts::new(options.cache)),
+            history_limit: Arc::new(HistoryLimit::new(store.clone(), options.past_bytes)),
+            listener_limit: Arc::new(ListenerLimit::new(options.max_listeners_per_client)),
+            syntax_checks: Arc::new(Semaphore::new(MAX_SYNTAX_CHECKS)),
             store,
             ahead: Arc::default(),
             appends: Arc::default(),
@@ -353,12 +371,14 @@ impl Configs {
     ) -> Result<Option<Mistake>, PublishError> {
         let Publication { key, text, given, gray, only_if } = publication;
         check(&text, &given, gray.as_ref())?;
-        self.index.has_room(&key, gray.is_some(), text.len())?;
+        let _reservation = self.index.reserve(&key, text.len())?;
         let (text, mistake) = self.judged(&key, text, &given).await?;
         if let Some(mistake) = &mistake {
             tracing::warn!(%key, %mistake, "publishing content with a syntax error");
         }
-        let (md5, given) = (md5_of(&text), Box::new(given));
+        let hashed = offload_if(text.len() > LONG, move || (md5_of(&text), text)).await;
+        let ((md5, text), given) = (hashed.map_err(|_| PublishError::Judge)?, Box::new(given));
+        self.history_limit.before_write(self.largest_version(&key).max(text.len() as u64)).await;
         self.append_past().await?;
         let reply = match self.ahead.send(&self.store, &text).await? {
             Some(sent) => {
@@ -376,6 +396,30 @@ impl Configs {
             Reply::Torn => Err(PublishError::Torn),
             Reply::Done | Reply::Exists | Reply::NotEmpty | Reply::Missing | Reply::Forbidden => Ok(mistake),
         }
+    }
+
+    /// Changes the description and the tags of `key`, where given. Returns whether the configuration exists.
+    ///
+    /// # Errors
+    /// [`PublishError`].
+    pub async fn annotate(
+        &self,
+        key: ConfigKey,
+        description: Option<Box<str>>,
+        tags: Option<Vec<Box<str>>>,
+        by: Author,
+    ) -> Result<bool, PublishError> {
+        let given = Given { description, tags, ..Given::default() };
+        check_notes(&given)?;
+        let act = Act::Annotate { description: given.description, tags: given.tags };
+        Ok(self.store.propose(self.edit(key, act, by)).await? != Reply::Missing)
+    }
+
+    /// Returns the size of the largest content that a change of `key` may move to the history.
+    fn largest_version(&self, key: &ConfigKey) -> u64 {
+        let Some(config) = self.index.get(key) else { return 0 };
+        let versions = config.formal.iter().chain(config.gray.values().map(|gray| &gray.version));
+        versions.map(|version| version.size).max().unwrap_or_default()
     }
 
     /// Lets the store append records of the past, as soon as all voters can.
@@ -403,13 +447,13 @@ impl Configs {
         }
         let known = || Some(self.index.get(key)?.formal.as_ref()?.kind);
         let kind = given.kind.or_else(known).unwrap_or_default();
-        let is_long = text.len() > LONG;
-        let judge = move || (syntax::mistake(kind, &text), text);
-        let (mistake, text) = if is_long {
-            tokio::task::spawn_blocking(judge).await.map_err(|_| PublishError::Judge)?
-        } else {
-            judge()
-        };
+        let is_large = text.len() > MAX_INLINE_CHECK_BYTES;
+        let permit = if is_large { Arc::clone(&self.syntax_checks).acquire_owned().await.ok() } else { None };
+        let checked = offload_if(is_large, move || {
+            let _permit = permit;
+            (syntax::mistake(kind, &text), text)
+        });
+        let (mistake, text) = checked.await.map_err(|_| PublishError::Judge)?;
         match mistake {
             Some(mistake) if wanted == SyntaxCheck::Refuse => Err(PublishError::Syntax { kind, mistake }),
             mistake => Ok((text, mistake)),
@@ -422,6 +466,7 @@ impl Configs {
     /// # Errors
     /// [`PublishError`].
     pub async fn remove(&self, key: ConfigKey, gray: Option<String>, by: Author) -> Result<(), PublishError> {
+        self.history_limit.before_write(self.largest_version(&key)).await;
         let remove = self.edit(key.clone(), Act::Remove { gray: gray.clone() }, by.clone());
         let full = match self.store.propose(remove).await {
             Err(full @ ProposeError::Full { .. }) => full,
@@ -443,7 +488,7 @@ impl Configs {
     fn edit(&self, key: ConfigKey, act: Act, by: Author) -> Command {
         let at = self.clock.date();
         let past = muster_core::Millis(u64::try_from(self.options.past.as_millis()).unwrap_or(u64::MAX));
-        let keep = Keep { since: at - past, bytes: self.options.past_bytes };
+        let keep = Keep { since: at - past, bytes: self.history_limit.fallback_bytes() };
         Edit { key, act, at, user: by.user, ip: by.ip, keep }.command()
     }
 
@@ -477,18 +522,23 @@ impl Configs {
     /// # Errors
     /// [`ReadError`].
     pub async fn past_text(&self, key: &ConfigKey, number: u64) -> Result<Option<(Past, String)>, ReadError> {
-        let past = match self.store.get(&RowKey::PastPlace(number)).await? {
-            Some(Row::Appended(record)) if record.key == *key => record.past,
-            _ => match self.store.get(&RowKey::Past(key.clone(), number)).await? {
-                Some(Row::Past(past)) => *past,
-                _ => return Ok(None),
-            },
-        };
+        let Some(past) = self.past_record(key, number).await? else { return Ok(None) };
         integrity::verify_history(&self.store, number, &past).await?;
         let text = self.store.get(&RowKey::PastText(number)).await?;
         Ok(match text {
             Some(Row::Text(text)) => Some((past, text)),
             _ => None,
+        })
+    }
+
+    /// Returns the history record `number` of `key` without its content.
+    pub(crate) async fn past_record(&self, key: &ConfigKey, number: u64) -> Result<Option<Past>, ReadError> {
+        Ok(match self.store.get(&RowKey::PastPlace(number)).await? {
+            Some(Row::Appended(record)) if record.key == *key => Some(record.past),
+            _ => match self.store.get(&RowKey::Past(key.clone(), number)).await? {
+                Some(Row::Past(past)) => Some(*past),
+                _ => None,
+            },
         })
     }
 
@@ -502,11 +552,6 @@ impl Configs {
             Some(Row::Appended(record)) => Some(record.key),
             _ => None,
         })
-    }
-
-    /// All that `search` wants, by their ids: oldest first.
-    pub fn search(&self, search: &Search) -> Vec<(ConfigKey, Arc<Config>)> {
-        self.index.search(search)
     }
 
     /// Those of `configs` whose formal text is like `pattern`. None of these texts is kept in memory for that.
@@ -532,6 +577,14 @@ impl Configs {
     pub fn namespaces(&self) -> Vec<(String, Namespace)> {
         self.index.namespaces()
     }
+}
+
+/// Runs `work` on a blocking thread if it `is_heavy`, so that it does not delay other clients.
+pub(crate) async fn offload_if<T: Send + 'static>(
+    is_heavy: bool,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, tokio::task::JoinError> {
+    if is_heavy { tokio::task::spawn_blocking(work).await } else { Ok(work()) }
 }
 
 /// The MD5 of `text`.

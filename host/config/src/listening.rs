@@ -2,8 +2,11 @@
 
 use crate::{Heard, Index};
 use muster_cluster::{Aggregated, MissingMember, Peers, Subject};
+use muster_core::access::{Action, Who};
 use muster_core::config::ConfigKey;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tokio::task::{JoinError, spawn_blocking};
 
 /// What a member is asked.
 pub const LISTENING: Subject = Subject { name: "config-listening", is_old: false };
@@ -22,32 +25,40 @@ pub enum Wanted {
 
 impl Index {
     /// Answers [`LISTENING`] with the first listeners at this node.
-    pub fn heard(&self, wanted: &Wanted) -> Vec<Heard> {
-        let mut heard = self.local_listeners(wanted);
-        heard.truncate(MAX_LISTENERS);
-        heard
+    pub async fn heard(self: Arc<Self>, wanted: Wanted) -> Option<Vec<Heard>> {
+        spawn_blocking(move || self.find_listeners(&wanted, MAX_LISTENERS, |_| true)).await.ok()
     }
 
-    /// Returns the listeners at this node.
-    pub(crate) fn local_listeners(&self, wanted: &Wanted) -> Vec<Heard> {
+    fn find_listeners(&self, wanted: &Wanted, most: usize, wants: impl Fn(&ConfigKey) -> bool) -> Vec<Heard> {
         match wanted {
-            Wanted::Config(key) => self.listening(key),
-            Wanted::Client(ip) => self.listening_from(ip),
+            Wanted::Config(key) => self.listening(key).into_iter().take(most).collect(),
+            Wanted::Client(ip) => self.listening_from(ip, most, wants),
         }
     }
 
-    /// Returns the listeners at all members.
-    pub(crate) async fn cluster_listeners(&self, peers: &Peers, wanted: &Wanted) -> Aggregated<Vec<Heard>> {
-        let Aggregated { value: responses, mut missing } =
-            peers.ask_all::<Vec<Heard>>(LISTENING, wanted).await;
-        let mut listeners = self.local_listeners(wanted);
+    /// Returns the listeners that `who` may see, at this node and at `peers`.
+    pub(crate) async fn visible_listeners(
+        self: Arc<Self>,
+        peers: Option<&Peers>,
+        wanted: Wanted,
+        who: &Who,
+    ) -> Result<Aggregated<Vec<Heard>>, JoinError> {
+        let Aggregated { value: responses, mut missing } = match peers {
+            Some(peers) => peers.ask_all::<Vec<Heard>>(LISTENING, &wanted).await,
+            None => Aggregated::complete(Vec::new()),
+        };
+        let who = who.clone();
+        let sees = move |key: &ConfigKey| who.may(Action::Read, &key.into());
+        let local_sees = sees.clone();
+        let mut listeners =
+            spawn_blocking(move || self.find_listeners(&wanted, usize::MAX, local_sees)).await?;
         for response in responses {
             if response.value.len() >= MAX_LISTENERS {
                 let reason = format!("it sent only {MAX_LISTENERS} listeners; ask it with aggregation=false");
                 missing.push(MissingMember::new(&response.member, reason));
             }
-            listeners.extend(response.value);
+            listeners.extend(response.value.into_iter().filter(|heard| sees(&heard.key)));
         }
-        Aggregated { value: listeners, missing }
+        Ok(Aggregated { value: listeners, missing })
     }
 }

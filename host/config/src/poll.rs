@@ -3,7 +3,7 @@
 use super::index::{Heard, Index, Listener};
 use muster_core::Millis;
 use muster_core::config::{Config, ConfigKey, Held, Reader};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -36,7 +36,21 @@ pub struct Watched {
 struct Poll {
     asker: Asker,
     watched: Vec<Watched>,
+    /// Positions in `watched`, sorted by key on first use.
+    sorted: OnceLock<Vec<usize>>,
     woken: Notify,
+}
+
+impl Poll {
+    fn find(&self, key: &ConfigKey) -> Option<&Watched> {
+        let sorted = self.sorted.get_or_init(|| {
+            let mut positions: Vec<usize> = (0..self.watched.len()).collect();
+            positions.sort_by_key(|at| &self.watched[*at].key);
+            positions
+        });
+        let found = sorted.binary_search_by(|at| self.watched[*at].key.cmp(key)).ok()?;
+        Some(&self.watched[sorted[found]])
+    }
 }
 
 impl Listener for Poll {
@@ -50,7 +64,7 @@ impl Listener for Poll {
 
     /// None where its text is stale: then it is being answered, and listens no more.
     fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard> {
-        let md5 = &self.watched.iter().find(|watched| watched.key == *key)?.md5;
+        let md5 = &self.find(key)?.md5;
         let reader = self.asker.reader();
         let holding = Held::said(md5, config, reader, Millis::default()).judged(config, reader);
         let ip = self.asker.ip.clone();
@@ -85,7 +99,7 @@ impl Index {
 
     /// Waits until some of `watched` are out of date, for at most `most`. Answers their places; none when nothing changed.
     pub async fn wait(&self, asker: Asker, watched: Vec<Watched>, most: Duration) -> Vec<usize> {
-        let poll = Arc::new(Poll { asker, watched, woken: Notify::new() });
+        let poll = Arc::new(Poll { asker, watched, sorted: OnceLock::new(), woken: Notify::new() });
         let registered = Registered { index: self, number: self.draw(), poll };
         let poll = &registered.poll;
         for watched in &poll.watched {

@@ -11,7 +11,8 @@
 //! | XML | the JDK's parser, without namespaces |
 //! | TOML | the standard, with placeholders allowed; Spring has no parser for it |
 //!
-//! Aliases and entities are not expanded, so time and memory are linear in the content. `cases.rs` has the expected
+//! Aliases and entities are not expanded, so time and memory are linear in the content. Only TOML is parsed into a
+//! tree, so its size is limited. `cases.rs` has the expected
 //! results, and `tests/tests/java_parsers.rs` compares them, and random edits of them, with the real parsers.
 
 #[cfg(test)]
@@ -25,6 +26,9 @@ mod yaml;
 
 pub use mistake::Mistake;
 use muster_core::config::Kind;
+
+/// Maximum number of keys, attributes, anchors or entities that one table remembers. Mistakes among later ones are not found.
+const MAX_TRACKED_NAMES: usize = 50_000;
 
 /// Returns a mistake that keeps clients from reading `text` as `kind`, if one is found.
 pub fn mistake(kind: Kind, text: &str) -> Option<Mistake> {
@@ -122,6 +126,19 @@ mod tests {
         ] {
             assert_eq!(mistake(kind, &text).is_none(), is_readable, "{}", &text[..40]);
         }
+    }
+
+    #[test]
+    fn names_beyond_the_tracked_ones_are_never_a_mistake() {
+        let numbered = |piece: fn(usize) -> String| (0..=MAX_TRACKED_NAMES).map(piece).collect::<String>();
+        let entities = numbered(|n| format!("<!ENTITY e{n} ''>"));
+        assert_eq!(
+            mistake(Kind::Xml, &format!("<!DOCTYPE a [{entities}]><a>&e{MAX_TRACKED_NAMES};</a>")),
+            None
+        );
+        let keys = numbered(|n| format!("k{n}: &a{n} 1\n"));
+        assert_eq!(mistake(Kind::Yaml, &format!("{keys}last: *a{MAX_TRACKED_NAMES}")), None);
+        assert_eq!(position(Kind::Yaml, &format!("{keys}k0: 1")), Some((MAX_TRACKED_NAMES + 2, 1)));
     }
 
     proptest! {

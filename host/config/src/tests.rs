@@ -153,7 +153,9 @@ fn lists_are_in_the_order_of_their_ids() {
         let key = RowKey::Config(ConfigKey::new("dev", "G", &id.to_string()));
         index.changed(vec![Change { key, row: Some(Row::Config(Box::new(config))) }]);
     }
-    let found = index.search(&Search { namespace: "dev".into(), ..Search::default() });
+    let (total, page) = index.list("dev", 1..2);
+    assert_eq!((total, page.len(), page[0].1.id, index.list("other", 0..9).0), (3, 1, 2, 0));
+    let (_, found) = index.list("dev", 0..usize::MAX);
     assert_eq!(found.iter().map(|(_, config)| config.id).collect::<Vec<_>>(), [1, 2, 3]);
     assert_eq!(index.counts()["dev"], 3);
     assert_eq!(index.by_ids(&[2, 99].into()), [ConfigKey::new("dev", "G", "2")]);

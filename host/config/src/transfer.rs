@@ -197,7 +197,7 @@ impl Configs {
     ) -> Result<Option<Mistake>, PublishError> {
         // Short contents are parsed on this thread, and an archive can have thousands.
         tokio::task::yield_now().await;
-        self.index().has_room(key, false, item.text.len())?;
+        self.index().has_room(key, item.text.len())?;
         let (text, mistake) = self.judged(key, std::mem::take(&mut item.text), &item.given).await?;
         item.text = text;
         Ok(mistake)
@@ -206,7 +206,7 @@ impl Configs {
     /// Describes the first quota that `keys` would exceed together.
     fn exceeded_quota<'k>(&self, keys: impl Iterator<Item = &'k ConfigKey>) -> Option<String> {
         let mut added: BTreeMap<Scope, u64> = BTreeMap::new();
-        for key in keys.filter(|key| self.index().get(key).is_none_or(|config| config.formal.is_none())) {
+        for key in keys.filter(|key| self.index().get(key).is_none()) {
             for scope in [Scope::Cluster, Scope::of(key)] {
                 *added.entry(scope).or_default() += 1;
             }

@@ -63,7 +63,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Access" | "Recorded") => 3,
         Some("Turned" | "SetLabels" | "SetQuota") => 4,
         Some("AppendPast") => 5,
-        Some("Upload" | "ChunkedConfig") => 6,
+        Some("Upload" | "ChunkedConfig" | "TrimHistory") => 6,
         _ => 0,
     }
 }
@@ -104,7 +104,7 @@ impl EncodedCommand {
     /// Whether it must not wait for members that were not heard yet: a turn of health is rather written without its entry, and
     /// a configuration in the older way.
     pub(crate) fn is_urgent(&self) -> bool {
-        matches!(self.kind(), Some("Turned" | "AppendPast"))
+        matches!(self.kind(), Some("Turned" | "AppendPast" | "TrimHistory"))
     }
 
     /// The name of its variant.
@@ -182,7 +182,16 @@ mod tests {
         let upload = Command::Upload(muster_core::persist::UploadAct::Abort { id: 1 });
         let wrapped = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(upload.clone()) }));
         assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "a record does not hide its command");
-        for command in [register(1.0), namespace, piece, recorded, turned, Command::AppendPast, upload] {
+        for command in [
+            register(1.0),
+            namespace,
+            piece,
+            recorded,
+            turned,
+            Command::AppendPast,
+            upload,
+            Command::TrimHistory(Vec::new()),
+        ] {
             assert_eq!(EncodedCommand::new(&command).unwrap().level(), command.level());
         }
     }

@@ -11,10 +11,12 @@ use std::time::Duration;
 pub struct Config {
     /// How long changes of the past are kept. Source: Nacos `nacos.config.retention.days` (30).
     pub history: Duration,
-    /// Most bytes of texts of the past, of all configurations together; when there are more, the oldest go.
+    /// Most bytes of texts of the past, of all configurations together. The largest namespace loses its oldest first.
     pub history_size: Bytes,
     /// Texts that are kept in memory for the next reader.
     pub cache: Bytes,
+    /// Maximum number of configuration listeners from one address, over all its connections and long polls.
+    pub max_listeners_per_client: usize,
     /// What becomes of texts that are not what their type says: `syntax`, and `[[config.rule]]` for some of them.
     pub syntax: SyntaxRules,
 }
@@ -25,6 +27,7 @@ impl Default for Config {
             history: 30 * 24 * HOUR,
             history_size: Bytes::mib(256),
             cache: Bytes::mib(32),
+            max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
         }
     }
@@ -41,6 +44,11 @@ impl Config {
             history: section.within("history", default.history, &YEARS),
             history_size: section.within("history-size", default.history_size, &sizes),
             cache: section.within("cache", default.cache, &sizes),
+            max_listeners_per_client: section.within(
+                "max-listeners-per-client",
+                default.max_listeners_per_client,
+                &(1..=100_000_000),
+            ),
             syntax: SyntaxRules {
                 otherwise: section.get("syntax", SyntaxCheck::default()),
                 rules: section.list("rule", rule),

@@ -32,6 +32,26 @@ fn all_have(cluster: &Cluster, id: &str, text: &str) {
 }
 
 #[test]
+fn all_members_trim_the_history_of_the_largest_namespace() {
+    let cluster = Cluster::start_with(3, |config| config.text("config", "history-size", "1MiB"));
+    assert_eq!([publish(cluster.node(0), "small", "1"), publish(cluster.node(0), "small", "2")], [200; 2]);
+    for round in 0..12 {
+        let form = format!("dataId=large&group=G&tenant=busy&content={round}{}", "x".repeat(150_000));
+        cluster.node(round % 3).send(&Request::new("POST", V1).form(form).held()).is(200, "true");
+    }
+    eventually(SOON, || {
+        let counts = cluster.all().map(|node| {
+            ["dataId=small", "dataId=large&tenant=busy"].map(|name| {
+                node.get(format!("/nacos/v1/cs/history?search=accurate&group=G&{name}")).json()["totalCount"].as_u64()
+            })
+        });
+        let counts: Vec<_> = counts.collect();
+        let is_trimmed = matches!(counts[0], [Some(2), Some(5..=8)]);
+        hold(is_trimmed && counts.iter().all(|count| *count == counts[0]), || format!("{counts:?}"))
+    });
+}
+
+#[test]
 fn c073_c109_c110_c111_what_is_written_to_one_is_read_from_all_and_outlives_them() {
     let mut cluster = Cluster::direct(3);
     assert_eq!(publish(cluster.node(0), "app", "one"), 200);

@@ -19,6 +19,8 @@ mod config_fuzzy;
 mod config_guards;
 mod config_listen;
 mod config_long;
+mod config_oversized;
+mod config_tenants;
 mod config_transfer;
 mod filters;
 mod grants;

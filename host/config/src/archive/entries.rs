@@ -1,6 +1,6 @@
 //! Unpacks the files of a zip archive and finds the folder that holds the groups.
 
-use super::{ArchiveError, METADATA, MOST, OLD_METADATA};
+use super::{ArchiveError, METADATA, OLD_METADATA};
 use crate::encoding::decode;
 use std::collections::HashSet;
 use std::io::{Cursor, Read};
@@ -9,7 +9,7 @@ use zip::unstable::read::ZipIterable;
 use zip::{CompressionMethod, ZipArchive};
 
 /// Files and folders that operating systems and tools leave beside configurations.
-const CLUTTER: [&str; 8] =
+pub(super) const CLUTTER: [&str; 8] =
     ["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".ignore", ".git", ".gitkeep", ".keep"];
 /// The first bytes of the `._NAME` files in which macOS stores attributes.
 const APPLE_DOUBLE: &[u8] = b"\x00\x05\x16\x07";
@@ -26,8 +26,8 @@ pub(super) struct Entry {
     pub(super) text: Result<String, String>,
 }
 
-/// Unpacks every file except clutter.
-pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Entry>, ArchiveError> {
+/// Unpacks every file except clutter, up to `max_bytes` in total.
+pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<Entry>, ArchiveError> {
     let invalid = |error: ZipError| ArchiveError::Empty(format!("it is no zip archive ({error})"));
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(invalid)?;
     // `ZipArchive` shows only the last entry of each name, so duplicates need their own pass.
@@ -43,12 +43,12 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Entry>, ArchiveError> {
         }
     }
     let names: Vec<_> = archive.file_names_raw().map(file_name).collect();
-    let (mut entries, mut left) = (Vec::new(), MOST);
+    let (mut entries, mut left) = (Vec::new(), max_bytes);
     for (index, name) in names.into_iter().enumerate() {
         let Some(name) = name else { continue };
         let mut content = Vec::new();
         let read = read_entry(&mut archive, index, left + 1, &mut content);
-        left = left.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge)?;
+        left = left.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge(max_bytes))?;
         let text = match read {
             Ok(_) if content.starts_with(APPLE_DOUBLE) => continue,
             Ok(_) if content.starts_with(ZIP) => {

@@ -1,25 +1,50 @@
 //! What an archive says of its texts.
 
 use super::Item;
-use muster_core::config::{Given, Kind, listed};
+use muster_core::config::{Given, Kind, parse_tags};
 use saphyr_parser::{Event, Parser, ScalarStyle};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 /// What is said of each text, by group and data id.
 pub(super) type Metadata = BTreeMap<(String, String), Given>;
 
-/// The list under the first key, whatever that is called (E004, E005). None for text that has none.
-pub(super) fn read(text: &str) -> Option<Metadata> {
-    let mut items: Vec<BTreeMap<String, String>> = Vec::new();
+/// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers every token, at about
+/// 100 bytes each, until it knows that they are not part of a key.
+const MAX_LOOKAHEAD: usize = 256 << 10;
+/// The fields of an item that are read.
+const FIELDS: [&str; 7] = ["group", "dataId", "type", "appName", "configTags", "desc", "encryptedDataKey"];
+/// The separators of old metadata, and what stands for them in the name of an application.
+const OLD_ESCAPES: [(&str, &str); 4] = [("=", "%3D"), ("|", "%7C"), ("\r", "%0D"), ("\n", "%0A")];
+
+/// Why metadata cannot be read.
+#[derive(Debug)]
+pub(super) enum Unreadable {
+    Malformed,
+    TooManyItems,
+    LongValue,
+}
+
+/// Reads the list under the first key, whatever that is called (E004, E005).
+pub(super) fn read(text: &str, max_items: usize) -> Result<Metadata, Unreadable> {
+    let (mut metadata, mut item, mut items) = (Metadata::new(), None::<BTreeMap<String, String>>, 0);
     let (mut depth, mut key, mut root_keys, mut is_map) = (0_usize, None::<String>, 0, false);
-    for event in Parser::new_from_str(text) {
-        let (event, _) = event.ok()?;
+    let lookahead = Cell::new(0);
+    let characters = text.chars().take_while(|_| lookahead.replace(lookahead.get() + 1) < MAX_LOOKAHEAD);
+    for event in Parser::new_from_iter(characters) {
+        if lookahead.take() > MAX_LOOKAHEAD {
+            return Err(Unreadable::LongValue);
+        }
+        let (event, _) = event.map_err(|_| Unreadable::Malformed)?;
         match event {
             Event::MappingStart(..) => {
                 depth += 1;
                 is_map |= depth == 1;
                 if depth == 3 && root_keys == 1 {
-                    items.push(BTreeMap::new());
+                    (item, items) = (Some(BTreeMap::new()), items + 1);
+                }
+                if items > max_items {
+                    return Err(Unreadable::TooManyItems);
                 }
                 key = None;
             }
@@ -28,28 +53,31 @@ pub(super) fn read(text: &str) -> Option<Metadata> {
                 key = None;
             }
             Event::MappingEnd | Event::SequenceEnd => {
-                depth = depth.checked_sub(1)?;
+                depth = depth.checked_sub(1).ok_or(Unreadable::Malformed)?;
+                if let Some(item) = item.take_if(|_| depth < 3) {
+                    metadata.extend([given(item).ok_or(Unreadable::Malformed)?]);
+                }
                 key = None;
             }
             Event::Scalar(text, style, ..) => match (depth, key.take()) {
                 (1, None) if is_map => root_keys += 1,
                 (3, None) => key = Some(text.into_owned()),
-                (3, Some(name)) if root_keys == 1 => {
+                (3, Some(name)) if root_keys == 1 && FIELDS.contains(&&*name) => {
                     let is_null =
                         style == ScalarStyle::Plain && ["~", "null", "Null", "NULL"].contains(&&*text);
                     // A group or data id is never absent, so there the word is a name.
                     if !is_null || name == "group" || name == "dataId" {
-                        items.last_mut()?.insert(name, text.into_owned());
+                        item.as_mut().ok_or(Unreadable::Malformed)?.insert(name, text.into_owned());
                     }
                 }
                 _ => {}
             },
             // Aliases are not expanded, and skipping one would pair the following keys with the wrong values.
-            Event::Alias(_) if root_keys == 1 => return None,
+            Event::Alias(_) if root_keys == 1 => return Err(Unreadable::Malformed),
             _ => {}
         }
     }
-    (root_keys > 0).then(|| items.into_iter().map(given).collect::<Option<_>>())?
+    if root_keys > 0 { Ok(metadata) } else { Err(Unreadable::Malformed) }
 }
 
 fn given(mut item: BTreeMap<String, String>) -> Option<((String, String), Given)> {
@@ -58,7 +86,7 @@ fn given(mut item: BTreeMap<String, String>) -> Option<((String, String), Given)
     let given = Given {
         kind: take("type").map(|word| Kind::of(&word).unwrap_or_default()),
         app: take("appName").map(Into::into),
-        tags: take("configTags").map(|tags| listed(&tags)),
+        tags: take("configTags").map(|tags| parse_tags(&tags)),
         description: take("desc").map(Into::into),
         encrypted_key: take("encryptedDataKey").unwrap_or_default().into(),
         ..Given::default()
@@ -66,14 +94,20 @@ fn given(mut item: BTreeMap<String, String>) -> Option<((String, String), Given)
     Some((key, given))
 }
 
-/// Lines `<group>.<dataId with its last dot turned into ~>.app=<application>` (E002, E003). None where one is something else.
-pub(super) fn read_old(text: &str) -> Option<BTreeMap<String, String>> {
+/// Lines `<group>.<dataId with its last dot turned into ~>.app=<application>` (E002, E003).
+pub(super) fn read_old(text: &str, max_items: usize) -> Result<BTreeMap<String, String>, Unreadable> {
     let lines = text.split(['\n', '\r', '|']).map(str::trim).filter(|line| !line.is_empty());
-    let pair = |line: &str| {
-        let (name, app) = line.split_once('=')?;
-        (!app.contains('=')).then(|| (name.trim().to_owned(), app.trim().to_owned()))
+    let pair = |(at, line): (usize, &str)| {
+        if at >= max_items {
+            return Err(Unreadable::TooManyItems);
+        }
+        let (name, app) =
+            line.split_once('=').filter(|(_, app)| !app.contains('=')).ok_or(Unreadable::Malformed)?;
+        let app =
+            OLD_ESCAPES.iter().fold(app.trim().to_owned(), |app, (raw, escaped)| app.replace(escaped, raw));
+        Ok((name.trim().to_owned(), app))
     };
-    lines.map(pair).collect()
+    lines.enumerate().map(pair).collect()
 }
 
 /// How old metadata call a configuration.
@@ -131,6 +165,7 @@ fn quoted(value: &str) -> String {
 pub(super) fn written_old(items: &[Item]) -> String {
     let line = |item: &Item| {
         let app = item.given.app.as_deref().filter(|app| !app.is_empty())?;
+        let app = OLD_ESCAPES.iter().fold(app.to_owned(), |app, (raw, escaped)| app.replace(raw, escaped));
         Some(format!("{}={app}\r\n", old_name(&item.group, &item.data_id)))
     };
     items.iter().filter_map(line).collect()

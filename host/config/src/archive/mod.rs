@@ -5,10 +5,11 @@
 
 mod entries;
 mod metadata;
+mod names;
 mod read;
 mod write;
 
-pub use read::{Contents, count, read};
+pub use read::{Contents, count, read, read_within};
 pub use write::{Style, write};
 
 use muster_core::config::Given;
@@ -21,6 +22,11 @@ const OLD_METADATA: &str = ".meta.yml";
 /// Maximum bytes of all unpacked contents together: an archive can hold a thousand times its own size.
 pub const MOST: u64 = 256 << 20;
 
+/// Maximum ratio of unpacked to packed bytes, beyond [`BASE_UNPACKED_BYTES`]. Configurations compress by a factor of 3 to 15.
+pub const MAX_EXPANSION: u64 = 32;
+/// Bytes that any archive may unpack to, however well they compress.
+const BASE_UNPACKED_BYTES: u64 = 32 << 20;
+
 /// Why nothing of an archive can be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
@@ -30,9 +36,9 @@ pub enum ArchiveError {
     /// The named metadata entry cannot be read, for the given reason.
     #[error("the entry {0} cannot be read: {1}")]
     Metadata(&'static str, String),
-    /// It unpacks to more than [`MOST`] bytes.
-    #[error("its texts have more than {} MiB together: import it in parts", MOST >> 20)]
-    TooLarge,
+    /// It unpacks to more than this many bytes.
+    #[error("its texts have more than {} MiB together: import it in parts", .0 >> 20)]
+    TooLarge(u64),
     /// Two entries have this name.
     #[error("the archive has two entries named {0:?}: remove one of them")]
     Duplicate(String),

@@ -1,14 +1,17 @@
 //! Reads the configurations of an archive.
 
 use super::entries::{Entry, strip_enclosing_folders, unpack};
-use super::metadata::{self, Metadata};
-use super::{ArchiveError, Item, METADATA, OLD_METADATA};
+use super::metadata::{self, Metadata, Unreadable};
+use super::{ArchiveError, BASE_UNPACKED_BYTES, Item, MAX_EXPANSION, METADATA, MOST, OLD_METADATA, names};
 use crate::syntax;
 use bytes::Bytes;
 use muster_core::config::{Given, Kind};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek};
 use zip::ZipArchive;
+
+/// Maximum number of configurations that metadata may list beyond the number of files.
+const MAX_MISSING_FILES: usize = 20_000;
 
 /// The contents of an archive.
 #[derive(Clone, Debug, Default)]
@@ -26,13 +29,24 @@ pub struct Contents {
 /// # Errors
 /// [`ArchiveError`].
 pub fn read(archive: Bytes) -> Result<Contents, ArchiveError> {
-    let mut entries = unpack(&archive)?;
+    read_within(&archive, MOST.min(BASE_UNPACKED_BYTES + MAX_EXPANSION * archive.len() as u64))
+}
+
+/// Reads an archive that unpacks to at most `max_bytes`.
+///
+/// # Errors
+/// [`ArchiveError`].
+pub fn read_within(archive: &[u8], max_bytes: u64) -> Result<Contents, ArchiveError> {
+    let mut entries = unpack(archive, max_bytes)?;
+    let max_items = entries.len() + MAX_MISSING_FILES;
     let mut found = Contents { ignored: strip_enclosing_folders(&mut entries)?, ..Contents::default() };
     let mut take =
         |name: &str| entries.iter().position(|entry| entry.name == name).map(|at| entries.remove(at).text);
     let (new, old) = (take(METADATA), take(OLD_METADATA));
-    let mut listed = parse(METADATA, new, metadata::read)?;
-    let apps = parse(OLD_METADATA, old.filter(|_| listed.is_none()), metadata::read_old)?.unwrap_or_default();
+    let mut listed = parse(METADATA, new, |text| metadata::read(text, max_items))?;
+    let apps =
+        parse(OLD_METADATA, old.filter(|_| listed.is_none()), |text| metadata::read_old(text, max_items))?
+            .unwrap_or_default();
     for Entry { name, text } in entries {
         match item(&name, text, listed.as_mut(), &apps) {
             Ok(item) => found.items.push(item),
@@ -62,16 +76,20 @@ pub fn count(archive: impl Read + Seek) -> io::Result<usize> {
 fn parse<T>(
     name: &'static str,
     text: Option<Result<String, String>>,
-    parser: fn(&str) -> Option<T>,
+    parser: impl Fn(&str) -> Result<T, Unreadable>,
 ) -> Result<Option<T>, ArchiveError> {
     let parse = |text: String| {
         let text = text.trim_start_matches('\u{feff}');
-        parser(text).ok_or_else(|| match name {
-            METADATA => syntax::mistake(Kind::Yaml, text).map_or_else(
+        parser(text).map_err(|error| match error {
+            Unreadable::TooManyItems => "it lists far more configurations than the archive has files".into(),
+            Unreadable::LongValue => {
+                "a value or bracketed list is too long: write one `- ` item per configuration".into()
+            }
+            Unreadable::Malformed if name == METADATA => syntax::mistake(Kind::Yaml, text).map_or_else(
                 || "expected a list under `metadata:` whose items have a dataId and a group".into(),
                 |mistake| mistake.to_string(),
             ),
-            _ => "expected lines such as GROUP.NAME~yaml.app=APPLICATION".into(),
+            Unreadable::Malformed => "expected lines such as GROUP.NAME~yaml.app=APPLICATION".into(),
         })
     };
     text.map(|text| text.and_then(parse)).transpose().map_err(|reason| ArchiveError::Metadata(name, reason))
@@ -88,6 +106,7 @@ fn item(
     let Some((group, data_id)) = parts else {
         return Err(text.err().unwrap_or_else(|| "entries must be named GROUP/NAME".into()));
     };
+    let (group, data_id) = (&names::decode(group), &names::decode(data_id));
     let is_export = listed.is_some();
     let given = match listed {
         Some(listed) => listed.remove(&(group.to_owned(), data_id.to_owned())),

@@ -227,6 +227,38 @@ fn e002_old_metadata_are_only_written_with_applications() {
     assert_eq!(names(&[one]), ["G/a.yaml", ".meta.yml"]);
 }
 
+#[test]
+fn every_name_stays_in_its_folder_and_is_imported_again() {
+    let names =
+        [".", "..", "C:", "__MACOSX", ".ignore", ".git", ".meta.yml", ".metadata.yml", ".profile", "G"];
+    for (group, data_id) in names.iter().flat_map(|group| names.map(|data_id| (*group, data_id))) {
+        for style in [Style::New, Style::Old] {
+            let given = Given { app: Some("a=b|c\nd".into()), ..Given::default() };
+            let archive = written(style, &[Item { given, ..item(group, data_id, "x") }]);
+            for name in zip::ZipArchive::new(std::io::Cursor::new(&archive)).unwrap().file_names_raw() {
+                let name = String::from_utf8_lossy(name);
+                assert!(
+                    !name.starts_with("C:") && name.split('/').all(|part| part != "." && part != ".."),
+                    "{name}"
+                );
+            }
+            let found = read(archive).unwrap().items.remove(0);
+            assert_eq!((&*found.group, &*found.data_id), (group, data_id));
+            assert_eq!(found.given.app.as_deref(), Some("a=b|c\nd"));
+        }
+    }
+}
+
+#[test]
+fn metadata_are_read_within_bounds() {
+    let list = |count| format!("metadata:\n{}", "- {dataId: a, group: G}\n".repeat(count));
+    assert!(metadata::read(&list(3), 3).is_ok() && metadata::read_old("a=b\nc=d", 2).is_ok());
+    assert!(matches!(metadata::read(&list(4), 3), Err(metadata::Unreadable::TooManyItems)));
+    assert!(matches!(metadata::read_old("a=b\nc=d", 1), Err(metadata::Unreadable::TooManyItems)));
+    let bracketed = format!("{{metadata: [], more: [{}]}}", "a,".repeat(200_000));
+    assert!(matches!(metadata::read(&bracketed, 3), Err(metadata::Unreadable::LongValue)));
+}
+
 proptest! {
     #[test]
     fn c050_what_is_written_is_read_back(

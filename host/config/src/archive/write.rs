@@ -1,6 +1,7 @@
 //! Writing an archive.
 
 use super::metadata::{written, written_old};
+use super::names::entry_name;
 use super::{Item, METADATA, OLD_METADATA};
 use std::io::{self, Write};
 use zip::write::SimpleFileOptions;
@@ -54,7 +55,7 @@ pub fn write(
     let mut all = || {
         let mut items = Vec::new();
         while let Some(mut item) = next()? {
-            entry(&format!("{}/{}", item.group, item.data_id), &std::mem::take(&mut item.text))?;
+            entry(&entry_name(&item.group, &item.data_id), &std::mem::take(&mut item.text))?;
             items.push(item);
         }
         match style {

@@ -2,6 +2,7 @@
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
 use super::{Listeners, Named, TRIES, invalid, reader};
+use crate::listener_limit::ListenerLease;
 use crate::{Heard, Index, Listener, seen};
 use arcstr::ArcStr;
 use bytes::Bytes;
@@ -11,7 +12,8 @@ use muster_core::config::{Config, ConfigKey, GrayRule, Held, LONGEST_GRAY_TAG, M
 use muster_protocols::grpc::{
     Ask, Connection, Failure, Module, Outcome, Question, Refusal, asked, codes, lenient,
 };
-use serde::{Deserialize, Serialize};
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -28,7 +30,34 @@ const LONGEST_SPELLING: usize = 128;
 pub(super) struct Listen {
     #[serde(deserialize_with = "lenient::yes")]
     listen: bool,
+    #[serde(deserialize_with = "bounded_contexts")]
     config_listen_contexts: Vec<Context>,
+}
+
+/// Refuses an overlong list before it is in memory, where an item takes 40 times its shortest JSON.
+fn bounded_contexts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Context>, D::Error> {
+    struct Bounded;
+
+    impl<'de> Visitor<'de> for Bounded {
+        type Value = Vec<Context>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            write!(f, "a list of at most {} configurations", MOST * MOST_SPELLINGS)
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+            let mut contexts = Vec::new();
+            while let Some(context) = list.next_element()? {
+                if contexts.len() == MOST * MOST_SPELLINGS {
+                    return Err(de::Error::invalid_length(contexts.len() + 1, &self));
+                }
+                contexts.push(context);
+            }
+            Ok(contexts)
+        }
+    }
+
+    deserializer.deserialize_seq(Bounded)
 }
 
 impl Default for Listen {
@@ -94,7 +123,7 @@ pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome
     // A longer one fits no version.
     let tag = ask.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(LONGEST_GRAY_TAG).is_none());
     let (reader, kept_tag) = (Reader { tag, ..reader(connection) }, tag.map(ArcStr::from));
-    let mut changed = Vec::new();
+    let (mut changed, mut refusal) = (Vec::new(), None);
     for (context, key) in allowed {
         if !listen {
             listener.leave(index, &key);
@@ -102,11 +131,12 @@ pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome
         }
         let held = Held::said(&context.md5, index.get(&key).as_deref(), reader, ask.app.clock.date());
         let (tenant, said) = (context.tenant().map(Into::into), held.md5().clone());
-        if !listener.join(index, &key, Registered { tenant, tag: kept_tag.clone(), said, held }) {
-            let text = format!(
-                "a connection listens to {MOST} configurations at most, each in {MOST_SPELLINGS} spellings"
-            );
-            return Err(Refusal::Own(Failure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
+        let lease =
+            || ask.app.configs.listener_limit.lease(&connection.ip, 1).map_err(|error| error.to_string());
+        let registered = Registered { tenant, tag: kept_tag.clone(), said, held };
+        if let Err(text) = listener.join(index, &key, registered, lease) {
+            refusal = Some(Refusal::Own(Failure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
+            break;
         }
         if index.md5(&key, reader) != context.md5 {
             let Named { group, data_id, tenant, .. } = &context.named;
@@ -117,7 +147,7 @@ pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome
         // It ended meanwhile, perhaps before there was anything to forget.
         ask.app.goes(connection, false).await;
     }
-    Ok(ask.reply(Changed { changed_configs: changed }))
+    refusal.map_or_else(|| Ok(ask.reply(Changed { changed_configs: changed })), Err)
 }
 
 /// A connection that listens.
@@ -126,6 +156,8 @@ pub(super) struct Subscriber {
     connection: Weak<Connection>,
     clock: Clock,
     registered: Mutex<HashMap<ConfigKey, Vec<Registered>>>,
+    /// One for each key of `registered`, and changed under its lock.
+    leases: Mutex<Vec<ListenerLease>>,
 }
 
 impl std::fmt::Debug for Subscriber {
@@ -155,18 +187,42 @@ impl Registered {
 impl Subscriber {
     fn new(index: &Index, connection: &Arc<Connection>, clock: Clock) -> Arc<Self> {
         let connection = Arc::downgrade(connection);
-        Arc::new(Self { number: index.draw(), connection, clock, registered: Mutex::default() })
+        Arc::new(Self {
+            number: index.draw(),
+            connection,
+            clock,
+            registered: Mutex::default(),
+            leases: Mutex::default(),
+        })
     }
 
     fn registered(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<Registered>>> {
         self.registered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// False when it listens to as much as it may.
-    fn join(self: &Arc<Self>, index: &Index, key: &ConfigKey, mut new: Registered) -> bool {
+    fn leases(&self) -> MutexGuard<'_, Vec<ListenerLease>> {
+        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Listens to `key`, or returns which limit prevents that.
+    fn join(
+        self: &Arc<Self>,
+        index: &Index,
+        key: &ConfigKey,
+        mut new: Registered,
+        lease: impl FnOnce() -> Result<ListenerLease, String>,
+    ) -> Result<(), String> {
+        let too_many = || {
+            format!(
+                "a connection listens to {MOST} configurations at most, each in {MOST_SPELLINGS} spellings"
+            )
+        };
         let mut registered = self.registered();
-        if registered.len() >= MOST && !registered.contains_key(key) {
-            return false;
+        if !registered.contains_key(key) {
+            if registered.len() >= MOST {
+                return Err(too_many());
+            }
+            self.leases().push(lease()?);
         }
         let names = registered.entry(key.clone()).or_default();
         let before = names.extract_if(.., |name| name.tenant == new.tenant).next();
@@ -175,13 +231,13 @@ impl Subscriber {
             new.held = before.held;
         }
         if names.len() == MOST_SPELLINGS {
-            return false;
+            return Err(too_many());
         }
         names.reserve_exact(1); // hardly ever a second one
         names.push(new);
         drop(registered);
         index.listen(key, self.number, self.clone());
-        true
+        Ok(())
     }
 
     /// It is answered with this text of `key`, or that there is none.
@@ -192,13 +248,19 @@ impl Subscriber {
     }
 
     fn leave(&self, index: &Index, key: &ConfigKey) {
-        self.registered().remove(key);
+        let mut registered = self.registered();
+        registered.remove(key);
+        self.leases().truncate(registered.len());
+        drop(registered);
         index.leave(key, self.number);
     }
 
     /// Its connection has ended.
     pub(super) fn leave_all(&self, index: &Index) {
-        let registered = std::mem::take(&mut *self.registered());
+        let mut locked = self.registered();
+        let registered = std::mem::take(&mut *locked);
+        self.leases().clear();
+        drop(locked);
         registered.keys().for_each(|key| index.leave(key, self.number));
     }
 }

@@ -14,7 +14,7 @@ use listen::Subscriber;
 use muster_base::clock::Clock;
 use muster_base::incident::incident;
 use muster_core::access::Thing;
-use muster_core::config::{ConfigKey, Given, GrayRule, Reader, listed};
+use muster_core::config::{ConfigKey, Given, GrayRule, Reader, parse_tags};
 use muster_core::validate;
 use muster_protocols::answers;
 use muster_protocols::grpc::{
@@ -245,7 +245,7 @@ async fn publish(ask: &Ask<'_, Listeners>, request: Publish) -> Outcome {
     let given = Given {
         kind: kind(said("type"), &key),
         app: raw("appName").map(Into::into),
-        tags: raw("config_tags").map(listed),
+        tags: raw("config_tags").map(parse_tags),
         description: raw("desc").map(Into::into),
         usage: raw("use").map(Into::into),
         effect: raw("effect").map(Into::into),

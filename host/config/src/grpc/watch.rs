@@ -19,7 +19,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// Distinct patterns on one node. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.count`.
+/// Distinct patterns on one node.
+const MAX_NODE_PATTERNS: usize = 2_000;
+/// Patterns that one caller may add to them. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.count`.
 const MOST_PATTERNS: usize = 20;
 /// Configurations that one pattern may match. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.match.config.count`.
 const MOST_MATCHES: usize = 500;
@@ -57,6 +59,8 @@ pub(super) struct Watches {
 
 struct Watched {
     pattern: Pattern,
+    /// The user or key that added it, or the address if there was no login.
+    caller: Box<str>,
     by: HashMap<ArcStr, Weak<Connection>>,
 }
 
@@ -74,12 +78,15 @@ impl Watches {
     }
 
     /// False when there are too many patterns.
-    fn add(&self, pattern: &Pattern, connection: &Arc<Connection>) -> bool {
+    fn add(&self, pattern: &Pattern, caller: &str, connection: &Arc<Connection>) -> bool {
         let mut patterns = self.patterns();
-        if !patterns.contains_key(pattern.text()) && patterns.len() >= MOST_PATTERNS {
+        let own = || patterns.values().filter(|watched| *watched.caller == *caller).count();
+        if !patterns.contains_key(pattern.text())
+            && (patterns.len() >= MAX_NODE_PATTERNS || own() >= MOST_PATTERNS)
+        {
             return false;
         }
-        let new = || Watched { pattern: pattern.clone(), by: HashMap::new() };
+        let new = || Watched { pattern: pattern.clone(), caller: caller.into(), by: HashMap::new() };
         let watched = patterns.entry(pattern.text().clone()).or_insert_with(new);
         watched.by.insert(connection.id.clone(), Arc::downgrade(connection));
         true
@@ -269,12 +276,14 @@ pub(super) async fn watch(ask: &Ask<'_, Listeners>, request: WatchRequest) -> Ou
     };
     let pattern = Pattern::parse(text).ok_or_else(wrong)?;
     ask.allow(pattern.place(Thing::Configs))?;
-    if !watches.add(&pattern, connection) {
+    if !watches.add(&pattern, ask.who.name().unwrap_or(&connection.ip), connection) {
         return Err(over(50310, "fuzzy watch pattern over limit"));
     }
     // Looked up after it was added, so that nothing is missed in between.
-    let matches: BTreeSet<ConfigKey> =
-        index.some(MOST_MATCHES, |key| fits(&pattern, key)).into_iter().collect();
+    let matches: BTreeSet<ConfigKey> = index
+        .some(pattern.place(Thing::Configs).namespace, MOST_MATCHES, |key| fits(&pattern, key))
+        .into_iter()
+        .collect();
     let is_full = matches.len() >= MOST_MATCHES;
     let received = request.received_group_keys.unwrap_or_default();
     let received: BTreeSet<ConfigKey> =

@@ -4,7 +4,7 @@ use super::Call;
 use crate::guards::{GuardError, Guards};
 use crate::{Author, Found, Publication, version_of};
 use ::http::{HeaderName, HeaderValue};
-use muster_core::config::{BETA, ConfigKey, Given, GrayRule, Kind, Reader, canonical_namespace, listed};
+use muster_core::config::{BETA, ConfigKey, Given, GrayRule, Kind, Reader, canonical_namespace, parse_tags};
 use muster_core::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
@@ -82,7 +82,7 @@ pub(super) async fn publish(call: &Call<'_>, mut answer: Reply) -> Outcome {
     let mut given = Given {
         kind: kind(call.params.get("type"), &key),
         app: boxed("appName"),
-        tags: tags.map(listed),
+        tags: tags.map(parse_tags),
         description: boxed("desc"),
         usage: boxed("use"),
         effect: boxed("effect"),
@@ -151,7 +151,8 @@ pub(super) async fn stop_beta(call: &Call<'_>) -> Result<(), ApiError> {
 
 /// Parses the `ids` parameter.
 pub(super) fn ids(list: &str) -> Result<HashSet<u64>, ApiError> {
-    let ids: Result<_, _> = listed(list).iter().map(|id| id.parse()).collect();
+    let ids: Result<_, _> =
+        list.split(',').map(str::trim).filter(|id| !id.is_empty()).map(str::parse).collect();
     ids.map_err(|_| ApiError::illegal("ids is a list of numbers, separated by commas"))
 }
 

@@ -1,6 +1,7 @@
 //! Both sides of a change in one answer. Source: Nacos 2.5 `ConfigHistoryInfoDetail`.
 
-use super::history::{date, gray_name, more, publish_type, sent, turn};
+use super::history::{date, gray_name, more, publish_type, slot_for};
+use super::lists::send_json;
 use super::views::tenant;
 use super::{Call, ask};
 use muster_core::config::{ConfigKey, Operation, Past};
@@ -8,7 +9,7 @@ use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::Outcome;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Records that are read at a time to find what followed a change, and how often.
 const PAGE: usize = 500;
@@ -24,12 +25,12 @@ struct Side {
 }
 
 impl Side {
-    fn of(past: &Past, text: &str) -> Self {
+    fn of(past: &Past, text: String) -> Self {
         Self {
             md5: past.version.md5.to_string(),
-            text: text.to_owned(),
             encrypted_key: past.version.encrypted_key.to_string(),
-            more: more(past, Some(text)),
+            more: more(past, Some(&text)),
+            text,
         }
     }
 }
@@ -38,22 +39,46 @@ impl Side {
 pub(super) async fn v2(call: &Call<'_>) -> Outcome {
     let (key, number) = (ask::key(call)?, call.params.required_number("nid")?);
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
-    let turn = turn(call).await?;
-    let (past, text) = call.app.configs.past_text(&key, number).await?.ok_or_else(missing)?;
-    let this = Side::of(&past, &text);
+    let configs = &call.app.configs;
+    let past = configs.past_record(&key, number).await?.ok_or_else(missing)?;
+    let is_update = past.operation == Operation::Update;
+    let next = if is_update { next_record(call, &key, number, &past).await? } else { None };
+    let next_size = match &next {
+        Some((_, size)) => *size,
+        None if is_update => configs.largest_version(&key),
+        None => 0,
+    };
+    let slot = slot_for(call, past.version.size.max(next_size)).await?;
+    let (past, text) = configs.past_text(&key, number).await?.ok_or_else(missing)?;
+    let result = match next {
+        Some((next, _)) => configs.past_text(&key, next).await?,
+        None if is_update => current(call, &key, &past).await?,
+        None => None,
+    };
+    send_json(slot, move || reply::enveloped(describe(&key, number, (past, text), result))).await
+}
+
+/// Describes a record, and the `result` of an update.
+fn describe(
+    key: &ConfigKey,
+    number: u64,
+    (past, text): (Past, String),
+    result: Option<(Past, String)>,
+) -> Value {
+    let this = Side::of(&past, text);
     // A record of a new text has that, others what there was before.
     let (before, after) = match past.operation {
         Operation::Insert => (Side::default(), this),
         Operation::Delete => (this, Side::default()),
-        Operation::Update => (this, after(call, &key, number, &past).await?),
+        Operation::Update => (this, result.map(|(past, text)| Side::of(&past, text)).unwrap_or_default()),
     };
     let at = date(past.at.0);
-    let change = json!({
+    json!({
         "id": number,
         "lastId": -1,
         "dataId": key.data_id(),
         "group": key.group(),
-        "tenant": tenant(&key),
+        "tenant": tenant(key),
         "opType": past.operation.letter().trim_end(),
         "publishType": publish_type(&past),
         "grayName": gray_name(&past),
@@ -70,12 +95,16 @@ pub(super) async fn v2(call: &Call<'_>) -> Outcome {
         "updateExtInfo": after.more,
         "createdTime": at,
         "lastModifiedTime": at,
-    });
-    Ok(sent(turn, reply::enveloped(change)))
+    })
 }
 
-/// What an update led to: what the next change of the same version replaced, or what there is now.
-async fn after(call: &Call<'_>, key: &ConfigKey, number: u64, past: &Past) -> Result<Side, ApiError> {
+/// Returns the number and the content size of the next change of the same version, which holds what an update led to.
+async fn next_record(
+    call: &Call<'_>,
+    key: &ConfigKey,
+    number: u64,
+    past: &Past,
+) -> Result<Option<(u64, u64)>, ApiError> {
     let (configs, mut next) = (&call.app.configs, None);
     'pages: for page in 0..PAGES {
         let records = configs.past(key, page * PAGE, PAGE).await?.records;
@@ -85,21 +114,20 @@ async fn after(call: &Call<'_>, key: &ConfigKey, number: u64, past: &Past) -> Re
                 break 'pages;
             }
             if gray_name(&other) == gray_name(past) {
-                next = Some(newer);
+                next = Some((newer, other.version.size));
             }
         }
         if is_last {
             break;
         }
     }
-    if let Some(next) = next {
-        let found = configs.past_text(key, next).await?;
-        return Ok(found.map(|(past, text)| Side::of(&past, &text)).unwrap_or_default());
-    }
-    let found = configs.version(key, gray_name(past)).await?;
-    let side = found.as_ref().and_then(|found| {
-        let version = found.version()?.clone();
-        Some(Side::of(&Past { version, ..past.clone() }, found.text()))
-    });
-    Ok(side.unwrap_or_default())
+    Ok(next)
+}
+
+/// Returns the version that `past` is about as it is now, in the form of a record.
+async fn current(call: &Call<'_>, key: &ConfigKey, past: &Past) -> Result<Option<(Past, String)>, ApiError> {
+    let found = call.app.configs.version(key, gray_name(past)).await?;
+    Ok(found.and_then(|found| {
+        Some((Past { version: found.version()?.clone(), ..past.clone() }, found.text().to_string()))
+    }))
 }

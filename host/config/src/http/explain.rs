@@ -1,9 +1,9 @@
 //! Which version a client gets, and why; and who has which.
 
-use super::listen::heard;
+use super::listen::{heard, reply_for_client};
 use super::{Call, ask};
-use crate::Heard;
 use crate::listening::Wanted;
+use crate::{Configs, Heard};
 use arcstr::ArcStr;
 use muster_cluster::Aggregated;
 use muster_core::config::{Config, GrayRule, Held, Holding, Reader, Version};
@@ -62,18 +62,26 @@ struct Listens {
 /// A configuration that a client listens to, and the version that it has.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Listened<'a> {
-    namespace_id: &'a str,
-    group_name: &'a str,
-    data_id: &'a str,
+struct Listened {
+    namespace_id: String,
+    group_name: String,
+    data_id: String,
     #[serde(flatten)]
     holding: Holding,
 }
 
+/// The listeners at an address.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct AtAddress {
+    ip: String,
+    configs: Vec<Listened>,
+    silent_members: usize,
+}
+
 /// As the client's own member says it, who knows its tag and labels; by the address alone where that is of an older release.
-fn holding(call: &Call<'_>, heard: &Heard) -> Holding {
+fn holding(configs: &Configs, heard: &Heard) -> Holding {
     heard.holding.clone().unwrap_or_else(|| {
-        let configs = &call.app.configs;
         let (config, reader) =
             (configs.index().get(&heard.key), Reader { ip: &heard.ip, ..Reader::default() });
         Held::said(&heard.md5, config.as_deref(), reader, configs.clock.date())
@@ -113,10 +121,10 @@ async fn of_config(call: &Call<'_>) -> Outcome {
         labels: labels.as_ref(),
     };
     let versions = tried(&config, reader);
-    let Aggregated { value: heard, missing } = heard(call, &Wanted::Config(key.clone())).await?;
+    let Aggregated { value: heard, missing } = heard(call, Wanted::Config(key.clone())).await?;
     let heard = heard.into_iter().filter(|heard| ip.is_none_or(|ip| ip == heard.ip));
     let mut listeners: Vec<_> =
-        heard.map(|heard| Listens { holding: holding(call, &heard), ip: heard.ip }).collect();
+        heard.map(|heard| Listens { holding: holding(&call.app.configs, &heard), ip: heard.ip }).collect();
     listeners.sort_by(|one, other| (&one.ip, &one.holding.md5).cmp(&(&other.ip, &other.holding.md5)));
     let sees = config.visible(reader).map(|visible| visible.name().to_owned());
     let value = json!({
@@ -139,15 +147,17 @@ async fn of_listener(call: &Call<'_>) -> Outcome {
     let ip = call.params.required("ip")?;
     let address: IpAddr = ip.parse().map_err(|_| ApiError::illegal(format!("'{ip}' is no IP address")))?;
     let ip = address.to_canonical().to_string();
-    let Aggregated { value: mut heard, missing } = heard(call, &Wanted::Client(ip.clone())).await?;
-    heard.retain(|heard| call.sees(&heard.key));
-    heard.sort_by(|one, other| (&one.key, &one.md5).cmp(&(&other.key, &other.md5)));
-    let listened = heard.iter().map(|heard| Listened {
-        namespace_id: heard.key.namespace(),
-        group_name: heard.key.group(),
-        data_id: heard.key.data_id(),
-        holding: holding(call, heard),
-    });
-    let value = json!({"ip": ip, "configs": listened.collect::<Vec<_>>(), "silentMembers": missing.len()});
-    reply::data(&Aggregated { value, missing })
+    let configs = call.app.configs.clone();
+    reply_for_client(call, &ip.clone(), move |Aggregated { value: mut heard, missing }| {
+        heard.sort_by(|one, other| (&one.key, &one.md5).cmp(&(&other.key, &other.md5)));
+        let listened = heard.into_iter().map(|heard| Listened {
+            namespace_id: heard.key.namespace().to_owned(),
+            group_name: heard.key.group().to_owned(),
+            data_id: heard.key.data_id().to_owned(),
+            holding: holding(&configs, &heard),
+        });
+        let value = AtAddress { ip, configs: listened.collect(), silent_members: missing.len() };
+        reply::enveloped(Aggregated { value, missing })
+    })
+    .await
 }

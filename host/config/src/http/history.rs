@@ -1,22 +1,22 @@
 //! The past of configurations, as each generation shows it. Source: Nacos `ConfigHistoryInfo`.
 
 use super::Call;
-use super::lists::Form;
+use super::lists::{Form, send_json};
+use super::slots::Slot;
 use super::views::{Basic, Page, tenant};
 use super::{ask, search};
 use crate::syntax::mistake as mistake_in;
+use crate::texts::LONG;
 use ::http::StatusCode;
 use muster_base::date::format_utc;
 use muster_core::Millis;
 use muster_core::config::{ConfigKey, Operation, Past};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::reply::{self, Reply};
+use muster_protocols::http::reply;
 use muster_protocols::http::router::Outcome;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// A record of v1 and v2.
 #[derive(Serialize)]
@@ -180,11 +180,39 @@ async fn list(call: &Call<'_>, write: Write) -> Result<Page<Value>, ApiError> {
     Ok(Page::new(past.total, page, records.collect::<Result<_, _>>()?))
 }
 
+/// A record with its content.
+struct Loaded {
+    key: ConfigKey,
+    number: u64,
+    past: Past,
+    text: Option<String>,
+    slot: Option<Slot>,
+}
+
+impl Loaded {
+    async fn read(call: &Call<'_>, key: ConfigKey, number: u64, past: Past) -> Result<Self, ApiError> {
+        let slot = slot_for(call, past.version.size).await?;
+        let text = call.app.configs.past_text(&key, number).await?.map(|(_, text)| text);
+        Ok(Self { key, number, past, text, slot })
+    }
+
+    /// Sends it, in the envelope of v2 and v3 if `is_enveloped`. Writing a record checks its syntax, which can take long.
+    async fn send(self, write: Write, is_enveloped: bool) -> Outcome {
+        let Self { key, number, past, text, slot } = self;
+        let record = super::offload_if(true, move || write(&key, number, &past, text.as_deref())).await??;
+        if is_enveloped {
+            send_json(slot, || reply::enveloped(record)).await
+        } else {
+            send_json(slot, || record).await
+        }
+    }
+}
+
 /// The record of the number `nid`; none when there is none.
-async fn one(call: &Call<'_>, write: Write) -> Result<Option<Value>, ApiError> {
+async fn one(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     let (key, number) = (ask::key(call)?, call.params.required_number("nid")?);
-    if let Some((past, text)) = call.app.configs.past_text(&key, number).await? {
-        return write(&key, number, &past, Some(&text)).map(Some);
+    if let Some(past) = call.app.configs.past_record(&key, number).await? {
+        return Ok(Some(Loaded::read(call, key, number, past).await?).filter(|record| record.text.is_some()));
     }
     match call.app.configs.past_owner(number).await? {
         None => Ok(None),
@@ -200,55 +228,44 @@ async fn one(call: &Call<'_>, write: Write) -> Result<Option<Value>, ApiError> {
 const LOOKED_AT: usize = 100;
 
 /// The newest record of a text that the configuration with the id `id` had before (C-049).
-async fn previous(call: &Call<'_>, write: Write) -> Result<Option<Value>, ApiError> {
+async fn previous(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     let (key, id): (_, u64) = (ask::key(call)?, call.params.required_number("id")?);
     let mut newest = call.app.configs.past(&key, 0, LOOKED_AT).await?.records.into_iter();
     let changed = |past: &Past| past.id == id && past.gray.is_none() && past.operation != Operation::Insert;
     let Some((number, past)) = newest.find(|(_, past)| changed(past)) else { return Ok(None) };
-    let text = call.app.configs.past_text(&key, number).await?.map(|(_, text)| text);
-    write(&key, number, &past, text.as_deref()).map(Some)
+    Loaded::read(call, key, number, past).await.map(Some)
 }
 
-/// A turn to read texts of the past, which are not shared: to be kept until they are sent.
-pub(super) async fn turn(call: &Call<'_>) -> Result<OwnedSemaphorePermit, ApiError> {
-    Arc::clone(&call.app.past_texts).acquire_owned().await.map_err(|error| ApiError::fault(&error))
+/// Takes a slot if history content of `bytes` is large. Its readers do not share it, so the slot is held until it is sent.
+pub(super) async fn slot_for(call: &Call<'_>, bytes: u64) -> Result<Option<Slot>, ApiError> {
+    if bytes > LONG as u64 { call.app.past_texts.acquire(call).await.map(Some) } else { Ok(None) }
 }
 
-/// Sends `record`, and ends the turn with that.
-pub(super) fn sent(turn: OwnedSemaphorePermit, record: impl Serialize + Send + 'static) -> Reply {
-    reply::json_while_sent(move |source| {
-        let _turn = turn;
-        serde_json::to_writer(source, &record)
-    })
-}
-
-async fn there(call: &Call<'_>, find: impl Future<Output = Result<Option<Value>, ApiError>>) -> Outcome {
-    let turn = turn(call).await?;
+async fn there(found: Option<Loaded>, write: Write) -> Outcome {
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
-    Ok(sent(turn, reply::enveloped(find.await?.ok_or_else(missing)?)))
+    found.ok_or_else(missing)?.send(write, true).await
 }
 
-async fn there_or_blank(
-    call: &Call<'_>,
-    find: impl Future<Output = Result<Option<Value>, ApiError>>,
-) -> Outcome {
-    let turn = turn(call).await?;
-    Ok(find.await?.map_or_else(|| reply::text(StatusCode::OK, ""), |found| sent(turn, found)))
+async fn there_or_blank(found: Option<Loaded>, write: Write) -> Outcome {
+    match found {
+        Some(record) => record.send(write, false).await,
+        None => Ok(reply::text(StatusCode::OK, "")),
+    }
 }
 
 pub(super) async fn v1(call: &Call<'_>) -> Outcome {
     if call.params.get("search") == Some("accurate") {
         return reply::json(&list(call, old).await?);
     }
-    there_or_blank(call, one(call, old)).await
+    there_or_blank(one(call).await?, old).await
 }
 
 pub(super) async fn v1_previous(call: &Call<'_>) -> Outcome {
-    there_or_blank(call, previous(call, old)).await
+    there_or_blank(previous(call).await?, old).await
 }
 
 pub(super) async fn v2(call: &Call<'_>) -> Outcome {
-    there(call, one(call, old)).await
+    there(one(call).await?, old).await
 }
 
 pub(super) async fn v2_list(call: &Call<'_>) -> Outcome {
@@ -256,11 +273,11 @@ pub(super) async fn v2_list(call: &Call<'_>) -> Outcome {
 }
 
 pub(super) async fn v2_previous(call: &Call<'_>) -> Outcome {
-    there(call, previous(call, old)).await
+    there(previous(call).await?, old).await
 }
 
 pub(super) async fn v3(call: &Call<'_>) -> Outcome {
-    there(call, one(call, new)).await
+    there(one(call).await?, new).await
 }
 
 pub(super) async fn v3_list(call: &Call<'_>) -> Outcome {
@@ -268,7 +285,7 @@ pub(super) async fn v3_list(call: &Call<'_>) -> Outcome {
 }
 
 pub(super) async fn v3_previous(call: &Call<'_>) -> Outcome {
-    there(call, previous(call, new)).await
+    there(previous(call).await?, new).await
 }
 
 /// All configurations of a namespace, as v1 lists them.

@@ -2,18 +2,22 @@
 
 use super::Call;
 use super::ask;
+use super::lists::{is_long, send_json};
 use super::text::not_kept;
+use crate::listener_limit::TooManyListeners;
 use crate::listening::Wanted;
 use crate::{Asker, Heard, Watched};
+use ::http::StatusCode;
 use ::http::header::{HeaderName, HeaderValue};
 use muster_cluster::Aggregated;
 use muster_core::config::ConfigKey;
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
+use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply::{self, Body, Reply};
 use muster_protocols::http::router::{Hold, Outcome};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::time::Duration;
@@ -22,6 +26,8 @@ const WORD: char = '\u{2}';
 const LINE: char = '\u{1}';
 /// Configurations in one poll. Source: Nacos `MD5Util`.
 const MOST: usize = 10_000;
+/// One more than an MD5 has, so that no longer text is cut to a valid one.
+const MAX_MD5_CHARS: usize = 33;
 /// A poll is answered so much before its client gives up, and held no shorter than that. Source: Nacos `SwitchService`,
 /// `FIXED_DELAY_TIME` and `MIN_LONG_POOLING_TIMEOUT`.
 const EARLIER: Duration = Duration::from_millis(500);
@@ -43,7 +49,7 @@ fn invalid() -> ApiError {
 fn parse(text: &str) -> Result<Vec<(Line, Watched)>, ApiError> {
     let lines = text.split(LINE).filter(|line| !line.is_empty());
     let lines = lines.map(|line| {
-        let words: Vec<&str> = line.split(WORD).collect();
+        let words: Vec<&str> = line.split(WORD).take(5).collect();
         let (data_id, group, md5, tenant) = match words[..] {
             [data_id, group] => (data_id, group, "", None),
             [data_id, group, md5] => (data_id, group, md5, None),
@@ -54,8 +60,10 @@ fn parse(text: &str) -> Result<Vec<(Line, Watched)>, ApiError> {
         validate::data_id(data_id)?;
         validate::group(group)?;
         validate::namespace(tenant.unwrap_or_default())?;
-        let watched =
-            Watched { key: ConfigKey::new(tenant.unwrap_or_default(), group, data_id), md5: md5.to_owned() };
+        let watched = Watched {
+            key: ConfigKey::new(tenant.unwrap_or_default(), group, data_id),
+            md5: md5.chars().take(MAX_MD5_CHARS).collect(),
+        };
         Ok((Line { key: watched.key.clone(), tenant: tenant.map(Into::into) }, watched))
     });
     let lines: Vec<_> = lines.take(MOST + 1).collect::<Result<_, _>>()?;
@@ -89,9 +97,14 @@ pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
         return Ok(Box::pin(ready(answer(&changed(&lines, &outdated)))));
     }
     let hold = Duration::from_millis(patience).saturating_sub(EARLIER).clamp(LEAST, LONGEST);
+    let too_many = |error: TooManyListeners| {
+        ApiError::coded(StatusCode::TOO_MANY_REQUESTS, codes::SERVER_ERROR, error.to_string())
+    };
+    let lease = call.app.configs.listener_limit.lease(&asker.ip, watched.len()).map_err(too_many)?;
     let index = index.clone();
     let may_receive = call.notification_check();
     Ok(Box::pin(async move {
+        let _lease = lease;
         let mut outdated = index.wait(asker, watched, hold).await;
         // The login may have ended meanwhile. A client with a new one gets the change from its next poll.
         outdated.retain(|at| lines.get(*at).is_some_and(|line| may_receive(&(&line.key).into())));
@@ -148,54 +161,70 @@ type Status = Aggregated<BTreeMap<String, String>>;
 
 /// The clients that listen to the configuration that is named.
 async fn of_config(call: &Call<'_>) -> Result<Status, ApiError> {
-    let heard = heard(call, &Wanted::Config(ask::key(call)?)).await?;
+    let heard = heard(call, Wanted::Config(ask::key(call)?)).await?;
     Ok(heard.map(|heard| heard.into_iter().map(|heard| (heard.ip, heard.md5)).collect()))
 }
 
 /// Returns the listeners at all members; with `aggregation=false`, only those at this node.
-pub(super) async fn heard(call: &Call<'_>, wanted: &Wanted) -> Result<Aggregated<Vec<Heard>>, ApiError> {
-    let index = call.app.configs.index();
-    if call.params.flag("aggregation", call.spelling())? == Some(false) {
-        return Ok(Aggregated::complete(index.local_listeners(wanted)));
-    }
-    Ok(index.cluster_listeners(&call.app.peers, wanted).await)
+pub(super) async fn heard(call: &Call<'_>, wanted: Wanted) -> Result<Aggregated<Vec<Heard>>, ApiError> {
+    let peers = (call.params.flag("aggregation", call.spelling())? != Some(false)).then_some(&call.app.peers);
+    let found = call.app.configs.index().clone().visible_listeners(peers, wanted, &call.who).await;
+    found.map_err(|error| ApiError::fault(&error))
+}
+
+/// Responds with what `view` makes of the listeners at `ip`. There can be very many, so it runs off the serving threads.
+pub(super) async fn reply_for_client<T: serde::Serialize>(
+    call: &Call<'_>,
+    ip: &str,
+    view: impl FnOnce(Aggregated<Vec<Heard>>) -> T + Send + 'static,
+) -> Outcome {
+    let _scan = call.app.listener_scans.acquire(call).await?;
+    let heard = heard(call, Wanted::Client(ip.to_owned())).await?;
+    let slot =
+        if is_long(heard.value.len(), 0) { Some(call.app.long_lists.acquire(call).await?) } else { None };
+    send_json(slot, move || view(heard)).await
 }
 
 /// What the client at `ip` listens to: in the namespace that is named, or in all of them.
-async fn of_client(call: &Call<'_>) -> Result<Status, ApiError> {
-    let wanted = Wanted::Client(call.params.required("ip")?.to_owned());
-    let (all, namespace) = (ask::says(call, "all"), ask::namespace(call)?);
-    let Aggregated { value: heard, missing } = heard(call, &wanted).await?;
-    let found = heard.into_iter().filter(|heard| all || heard.key.namespace() == namespace);
-    let found = found.filter(|heard| call.sees(&heard.key));
-    let named = |key: &ConfigKey| key.group_key(if key.namespace() == PUBLIC { "" } else { key.namespace() });
-    Ok(Aggregated { value: found.map(|heard| (named(&heard.key), heard.md5)).collect(), missing })
+async fn of_client<T: serde::Serialize>(
+    call: &Call<'_>,
+    view: impl FnOnce(Status) -> T + Send + 'static,
+) -> Outcome {
+    let ip = call.params.required("ip")?;
+    let (all, namespace) = (ask::says(call, "all"), ask::namespace(call)?.to_owned());
+    let status = move |heard: Vec<Heard>| {
+        let found = heard.into_iter().filter(|heard| all || heard.key.namespace() == namespace);
+        let named =
+            |key: &ConfigKey| key.group_key(if key.namespace() == PUBLIC { "" } else { key.namespace() });
+        found.map(|heard| (named(&heard.key), heard.md5)).collect()
+    };
+    reply_for_client(call, ip, move |heard| view(heard.map(status))).await
 }
 
 /// As v1 says it: the name is misspelt there (C-071).
-fn v1_status(status: Status) -> Outcome {
-    reply::json(&status.map(|status| json!({"collectStatus": 200, "lisentersGroupkeyStatus": status})))
+fn v1_status(status: Status) -> Aggregated<Value> {
+    status.map(|status| json!({"collectStatus": 200, "lisentersGroupkeyStatus": status}))
 }
 
 pub(super) async fn v1_of_config(call: &Call<'_>) -> Outcome {
-    v1_status(of_config(call).await?)
+    reply::json(&v1_status(of_config(call).await?))
 }
 
 pub(super) async fn v1_of_client(call: &Call<'_>) -> Outcome {
-    v1_status(of_client(call).await?)
+    of_client(call, v1_status).await
 }
 
 /// As v3 says it (C-106).
-fn v3_status(query_type: &str, status: Status) -> Outcome {
-    reply::data(&status.map(|status| json!({"queryType": query_type, "listenersStatus": status})))
+fn v3_status(query_type: &str, status: Status) -> Aggregated<Value> {
+    status.map(|status| json!({"queryType": query_type, "listenersStatus": status}))
 }
 
 pub(super) async fn v3_of_config(call: &Call<'_>) -> Outcome {
-    v3_status("config", of_config(call).await?)
+    reply::data(&v3_status("config", of_config(call).await?))
 }
 
 pub(super) async fn v3_of_client(call: &Call<'_>) -> Outcome {
-    v3_status("ip", of_client(call).await?)
+    of_client(call, |status| reply::enveloped(v3_status("ip", status))).await
 }
 
 #[cfg(test)]

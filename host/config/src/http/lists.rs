@@ -1,6 +1,7 @@
 //! Sending lists of configurations. Few long ones are under way at a time, and each is encoded while it is read: however many
 //! clients ask for one and read nothing, the node holds no more than those few.
 
+use super::slots::Slot;
 use super::views::{Basic, Item, Known};
 use muster_core::config::{Config, ConfigKey};
 use muster_protocols::http::reply::{self, Body, enveloped};
@@ -9,11 +10,24 @@ use muster_protocols::http::{ApiError, Page};
 use serde::Serialize;
 use std::io::Write;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Whether so many configurations, with so many bytes of texts, need a turn.
 pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
     count > 1_000 || bytes > 1 << 20
+}
+
+/// Encodes a response off the serving threads. A large one is streamed, and holds `slot` until it is sent.
+pub(super) async fn send_json<T: Serialize>(
+    slot: Option<Slot>,
+    make: impl FnOnce() -> T + Send + 'static,
+) -> Outcome {
+    if slot.is_some() {
+        return Ok(reply::json_while_sent(move |source| {
+            let _slot = slot;
+            serde_json::to_writer(source, &make())
+        }));
+    }
+    super::offload_if(true, move || reply::json(&make())).await?
 }
 
 /// A page of what is searched for, with the texts where those are wanted.
@@ -22,7 +36,7 @@ pub(super) struct Listed {
     pub(super) page: Page,
     pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
     /// of a long one, until it is sent
-    pub(super) turn: Option<OwnedSemaphorePermit>,
+    pub(super) turn: Option<Slot>,
 }
 
 /// What a list looks like.

@@ -10,6 +10,7 @@ mod listen;
 mod lists;
 mod namespaces;
 mod search;
+mod slots;
 mod text;
 mod transfer;
 mod v1;
@@ -28,15 +29,11 @@ use muster_cluster::Peers;
 use muster_core::access::Thing;
 use muster_core::config::{Over, Scope};
 use muster_protocols::http::codes::{self, Code};
-use muster_protocols::http::{ApiError, Routes, Table};
+use muster_protocols::http::reply::Reply;
+use muster_protocols::http::{ApiError, Routes, Table, Unchanged};
+use slots::Slots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
-
-/// Searches in all texts, and exports, at a time. Source: Nacos `ConfigControllerV3`, two workers.
-const TEXT_SEARCHES: usize = 2;
-/// Long lists that are under way at a time; and as many records of the past with their texts.
-const LONG_ANSWERS: usize = 4;
 
 /// A request to one of these routes.
 type Call<'a> = muster_protocols::http::Call<'a, Centre>;
@@ -44,12 +41,14 @@ type Call<'a> = muster_protocols::http::Call<'a, Centre>;
 /// What the routes work on.
 pub struct Centre {
     configs: Configs,
-    /// how many may look into all texts at a time
-    text_searches: Arc<Semaphore>,
-    /// how many long lists may be under way at a time
-    long_lists: Arc<Semaphore>,
-    /// and how many texts of the past
-    past_texts: Arc<Semaphore>,
+    /// large exports, imports, clones and searches in contents
+    text_searches: Slots,
+    /// long lists that are being sent
+    long_lists: Slots,
+    /// large history records that are being sent
+    past_texts: Slots,
+    /// searches for the listeners at an address
+    listener_scans: Slots,
     status: Arc<NodeStatus>,
     /// the namespaces that anything else is in
     used: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
@@ -65,10 +64,32 @@ impl Centre {
         used: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
         peers: Peers,
     ) -> Arc<Self> {
-        let [text_searches, long_lists, past_texts] =
-            [TEXT_SEARCHES, LONG_ANSWERS, LONG_ANSWERS].map(|turns| Arc::new(Semaphore::new(turns)));
-        Arc::new(Self { configs, text_searches, long_lists, past_texts, status, used: Box::new(used), peers })
+        Arc::new(Self {
+            configs,
+            // Nacos has two workers for all callers together (`ConfigControllerV3`).
+            text_searches: Slots::new(5, 2),
+            long_lists: Slots::new(12, 4),
+            past_texts: Slots::new(12, 4),
+            listener_scans: Slots::new(5, 2),
+            status,
+            used: Box::new(used),
+            peers,
+        })
     }
+}
+
+/// Marks the response to a write that changed nothing, which keeps it out of the audit log.
+fn unchanged(mut reply: Reply) -> Reply {
+    reply.extensions_mut().insert(Unchanged);
+    reply
+}
+
+/// See [`crate::offload_if`].
+async fn offload_if<T: Send + 'static>(
+    is_heavy: bool,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    crate::offload_if(is_heavy, work).await.map_err(|error| ApiError::fault(&error))
 }
 
 /// Adds all routes.

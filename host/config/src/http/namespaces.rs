@@ -99,7 +99,7 @@ fn authorize(call: &Call<'_>, id: &str) -> Result<(), ApiError> {
 pub(super) fn is_used(call: &Call<'_>, id: &str) -> bool {
     id == PUBLIC
         || call.app.configs.namespaces().iter().any(|(known, _)| known == id)
-        || call.app.configs.index().counts().contains_key(id)
+        || call.app.configs.index().count_in(id) > 0
         || (call.app.used)().contains(id)
 }
 
@@ -194,7 +194,7 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     ask::guards(call)?.refuse_rest("the deletion of a namespace")?;
     let id = id(call);
     authorize(call, id)?;
-    let configs = call.app.configs.index().counts().get(id).copied().unwrap_or_default();
+    let configs = call.app.configs.index().count_in(id);
     let has_services = (call.app.used)().contains(id);
     if (configs > 0 || has_services) && !call.params.get("force").is_some_and(is_true) {
         let services = if has_services { " and services" } else { "" };
@@ -232,7 +232,7 @@ fn v1_done(done: Result<(), ApiError>) -> Outcome {
         Err(error) if error.status() == StatusCode::BAD_REQUEST => {
             let mut reply = reply::json(&false)?;
             reply.headers_mut().extend(ask::ascii_header(&error.text()).map(|reason| (REASON, reason)));
-            Ok(reply)
+            Ok(super::unchanged(reply))
         }
         Err(error) => Err(error),
     }

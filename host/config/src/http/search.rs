@@ -3,18 +3,42 @@
 use super::Call;
 use super::ask::{fresh, group_name, missing, namespace};
 use super::lists::{Listed, is_long};
+use super::offload_if;
+use super::slots::Slot;
 use ::http::StatusCode;
+use muster_core::access::{Action, Place, Thing};
 use muster_core::config::{Config, ConfigKey, Kind, Pattern, Search, listed};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::Version;
 use muster_protocols::http::{self as forms, Page, codes};
+use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Configurations on one page. Nacos has no bound, and who asks for a long page does not look for a second one: so none is cut.
 const MOST_LISTED: usize = 100_000;
 /// Bytes of all texts of a page, where a list has them.
 const MOST_TEXTS: u64 = 64 << 20;
+
+/// Maximum length of a search parameter, in bytes.
+const MAX_TERM_BYTES: usize = 4 << 10;
+/// Searches that visit more configurations run on a blocking thread.
+const MAX_INLINE_VISITS: usize = 1_000;
+/// All positions of a list.
+pub(super) const ALL: Range<usize> = 0..usize::MAX;
+
+type Matches = Vec<(ConfigKey, Arc<Config>)>;
+
+/// Returns the search parameter with one of `names`, or an empty string.
+pub(super) fn term<'c>(call: &'c Call<'_>, names: &[&str]) -> Result<&'c str, ApiError> {
+    let text = call.params.get_any(names).unwrap_or_default();
+    if text.len() > MAX_TERM_BYTES {
+        let name = names.join(" or ");
+        return Err(ApiError::illegal(format!(
+            "{name} is longer than {MAX_TERM_BYTES} bytes: search for a part of it"
+        )));
+    }
+    Ok(text)
+}
 
 /// How the client searches.
 fn asked(call: &Call<'_>, default: &str) -> Result<Search, ApiError> {
@@ -23,34 +47,55 @@ fn asked(call: &Call<'_>, default: &str) -> Result<Search, ApiError> {
         "blur" => false,
         other => return Err(ApiError::illegal(format!("search is 'accurate' or 'blur', not '{other}'"))),
     };
-    let pattern = |name: &str| {
-        let text = call.params.or(name, "");
-        if exact { Pattern::exact(text) } else { Pattern::wild(text) }
-    };
-    let words = |names: &[&str]| listed(call.params.get_any(names).unwrap_or_default());
-    let kinds = words(if call.version == Version::V3 { &["type"] } else { &["types"] });
+    let pattern = |name: &str| term(call, &[name]).map(if exact { Pattern::exact } else { Pattern::wild });
+    let kinds = listed(term(call, if call.version == Version::V3 { &["type"] } else { &["types"] })?);
     Ok(Search {
         namespace: namespace(call)?.to_owned(),
-        data_id: pattern("dataId"),
-        group: pattern(group_name(call.version)),
-        app: call.params.or("appName", "").to_owned(),
-        tags: words(&["config_tags", "configTags"]).into_iter().map(String::from).collect(),
+        data_id: pattern("dataId")?,
+        group: pattern(group_name(call.version))?,
+        app: term(call, &["appName"])?.to_owned(),
+        tags: listed(term(call, &["config_tags", "configTags"])?).into_iter().map(String::from).collect(),
         kinds: kinds.iter().map(|word| Kind::of(word).unwrap_or_default()).collect(),
     })
 }
 
-/// What is searched for, as far as whoever asks may see it.
-pub(super) fn found(call: &Call<'_>, search: &Search) -> Vec<(ConfigKey, Arc<Config>)> {
-    let mut found = call.app.configs.search(search);
-    found.retain(|(key, _)| call.sees(key));
-    found
+/// Returns how many matches of `search` the caller may see, and those at the positions `range`.
+///
+/// Only its namespace is visited; without a filter or narrower permissions, only up to the end of `range`.
+pub(super) async fn found(
+    call: &Call<'_>,
+    search: &Search,
+    range: Range<usize>,
+) -> Result<(usize, Matches), ApiError> {
+    let (index, search, who) = (Arc::clone(call.app.configs.index()), search.clone(), call.who.clone());
+    let everything = Place { thing: Thing::Configs, namespace: &search.namespace, group: "*", name: "*" };
+    let takes_all = search.is_unfiltered() && call.sees(everything);
+    let visits = index.count_in(&search.namespace).min(if takes_all { range.end } else { usize::MAX });
+    let find = move || {
+        if takes_all {
+            return index.list(&search.namespace, range);
+        }
+        let (_, mut all) = index.list(&search.namespace, ALL);
+        all.retain(|(key, config)| search.wants(key, config) && who.may(Action::Read, &key.into()));
+        cut(all, range)
+    };
+    offload_if(visits > MAX_INLINE_VISITS, find).await
 }
 
-/// A turn to read all texts; to be kept meanwhile.
-pub(super) fn look_into_texts(call: &Call<'_>) -> Result<OwnedSemaphorePermit, ApiError> {
+fn cut(all: Matches, range: Range<usize>) -> (usize, Matches) {
+    (all.len(), all.iter().skip(range.start).take(range.len()).cloned().collect())
+}
+
+/// Returns the size of the formal contents of `configs`.
+pub(super) fn content_bytes(configs: &[(ConfigKey, Arc<Config>)]) -> u64 {
+    configs.iter().filter_map(|(_, config)| Some(config.formal.as_ref()?.size)).sum()
+}
+
+/// Takes a slot for reading many contents, to be held meanwhile.
+pub(super) fn look_into_texts(call: &Call<'_>) -> Result<Slot, ApiError> {
     let text = "too many look into texts at once: server limit match. Try again in a moment.";
-    let busy = |_| ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);
-    Arc::clone(&call.app.text_searches).try_acquire_owned().map_err(busy)
+    let busy = || ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);
+    call.app.text_searches.try_acquire(call).ok_or_else(busy)
 }
 
 /// Searches in the way that the client says, or else in the `default` one; also in the texts when it says what is to be in there.
@@ -63,7 +108,8 @@ pub(super) async fn list(
     let search = asked(call, default)?;
     fresh(call).await?;
     let detail =
-        call.params.get_any(&["config_detail", "configDetail"]).filter(|_| call.version != Version::V1);
+        if call.version == Version::V1 { "" } else { term(call, &["config_detail", "configDetail"])? };
+    let detail = Some(detail).filter(|detail| !detail.is_empty());
     gather(call, (&search, detail), Some(page), texts).await
 }
 
@@ -82,29 +128,32 @@ async fn gather(
 ) -> Result<Listed, ApiError> {
     let (configs, turns) = (&call.app.configs, &call.app.long_lists);
     let (page, mut turn) = (asked.unwrap_or(Page { number: 1, size: usize::MAX }), None);
+    let start = page.number.saturating_sub(1).saturating_mul(page.size);
+    let range = start..start.saturating_add(page.size);
     let mut listed = loop {
-        let mut found = found(call, search);
-        if let Some(detail) = detail {
-            let _turn = look_into_texts(call)?;
-            found = configs.with_text(&found, Pattern::wild(detail)).await?;
-        }
-        let on_page = page.of(&found);
-        let sizes = on_page.iter().filter_map(|(_, config)| Some(config.formal.as_ref()?.size));
-        let (count, bytes) = (on_page.len(), if texts { sizes.sum() } else { 0 });
+        let (total, on_page) = match detail {
+            None => found(call, search, range.clone()).await?,
+            Some(detail) => {
+                let (count, all) = found(call, search, ALL).await?;
+                let _slot = is_long(count, content_bytes(&all)).then(|| look_into_texts(call)).transpose()?;
+                cut(configs.with_text(&all, Pattern::wild(detail)).await?, range.clone())
+            }
+        };
+        let (count, bytes) = (on_page.len(), if texts { content_bytes(&on_page) } else { 0 });
         if asked.is_some() {
             fits(count, bytes)?;
         }
         let needs_turn = is_long(count, bytes);
         if needs_turn && turn.is_none() {
-            turn = Arc::clone(turns).try_acquire_owned().ok();
+            turn = turns.try_acquire(call);
         }
         if !needs_turn || turn.is_some() {
-            let items = on_page.iter().map(|(key, config)| (key.clone(), config.clone(), None)).collect();
-            break Listed { total: found.len(), page, items, turn };
+            let items = on_page.into_iter().map(|(key, config)| (key, config, None)).collect();
+            break Listed { total, page, items, turn };
         }
         // Whoever waits holds nothing, and searches again.
-        drop(found);
-        turn = Some(Arc::clone(turns).acquire_owned().await.map_err(|error| ApiError::fault(&error))?);
+        drop(on_page);
+        turn = Some(turns.acquire(call).await?);
     };
     if texts {
         for (key, _, text) in &mut listed.items {

@@ -1,13 +1,16 @@
 //! Export, import and clone.
 
 use super::namespaces::is_used;
-use super::{Call, ask, search};
+use super::slots::Slot;
+use super::{Call, ask, offload_if, search, unchanged};
 use crate::Author;
 use crate::archive::{self, ArchiveError, Item, Style};
 use crate::transfer::{Policy, TakeError, Taken};
 use ::http::StatusCode;
+use muster_core::access::{Action, Thing};
 use muster_core::config::{ConfigKey, Pattern, Search, canonical_namespace};
 use muster_core::validate;
+use muster_protocols::access::Denied;
 use muster_protocols::grpc::lenient;
 use muster_protocols::http::codes::{self, Code};
 use muster_protocols::http::error::ApiError;
@@ -22,6 +25,31 @@ use std::collections::{HashMap, HashSet};
 /// Source: Nacos `ConfigController`.
 const IMPORTED: &str = "import success";
 const CLONED: &str = "Clone Completed Successfully";
+
+/// A transfer of at most this many bytes needs no slot. An export of this size fits in the buffer of its stream.
+const SMALL_TRANSFER_BYTES: u64 = 192 << 10;
+/// Upper estimate of what a configuration adds to a transfer beside its content and key, in bytes.
+const ITEM_OVERHEAD_BYTES: u64 = 1 << 10;
+/// Maximum number of configurations in one clone.
+const MAX_CLONED: usize = 100_000;
+
+/// Takes a slot, unless `keys` are few and small.
+fn slot_for<'k>(
+    call: &Call<'_>,
+    keys: impl Iterator<Item = &'k ConfigKey>,
+) -> Result<Option<Slot>, ApiError> {
+    let size = |key| {
+        let config = call.app.configs.index().get(key);
+        let formal = config.as_ref().and_then(|config| config.formal.as_ref());
+        ITEM_OVERHEAD_BYTES + formal.map_or(0, |formal| formal.size + formal.encrypted_key.len() as u64)
+    };
+    let mut total = 0;
+    let is_large = keys.map(size).any(|bytes| {
+        total += bytes;
+        total > SMALL_TRANSFER_BYTES
+    });
+    is_large.then(|| search::look_into_texts(call)).transpose()
+}
 
 /// What became of what was sent. Source: Nacos `ConfigController`, whose lists are only there when they hold something.
 #[derive(Serialize)]
@@ -71,6 +99,7 @@ fn named(keys: &[ConfigKey]) -> Vec<Named<'_>> {
 
 fn told(
     call: &Call<'_>,
+    to: &Target<'_>,
     message: &str,
     taken: &Taken,
     unrecognised: &[String],
@@ -91,10 +120,11 @@ fn told(
         ignored_data: ignored.iter().map(|name| Unrecognised { item_name: name }).collect(),
         syntax_data: warnings.collect(),
     };
-    match call.version {
+    let reply = match call.version {
         Version::V1 => reply::json(&json!({"code": 200, "message": message, "data": report})),
         Version::V2 | Version::V3 => reply::data(&report),
-    }
+    };
+    if to.dry || taken.taken == 0 { reply.map(unchanged) } else { reply }
 }
 
 /// Why nothing was written.
@@ -116,6 +146,7 @@ fn answered(outcome: Result<Reply, Refusal>) -> Outcome {
         Err(Refusal::Error(error)) => Err(error),
         Err(Refusal::Told(code, why)) => {
             reply::result(StatusCode::OK, code, &format!("{}: {why}", code.message), &json!({"succCount": 0}))
+                .map(unchanged)
         }
     }
 }
@@ -133,6 +164,10 @@ fn target<'c>(call: &'c Call<'_>) -> Result<Target<'c>, Refusal> {
     let namespace = call.params.get_any(&names).unwrap_or_default();
     validate::namespace(namespace)?;
     let namespace = canonical_namespace(namespace);
+    // Before the existence check, whose error would reveal foreign namespaces.
+    if !call.who.may_anywhere(Action::Write, Thing::Configs) && !call.who.sees_namespace(namespace) {
+        return Err(Denied::Forbidden.into());
+    }
     if call.params.flag("createNamespace", Spelling::Strict)? != Some(true) && !is_used(call, namespace) {
         let code = match call.version {
             Version::V1 => codes::NAMESPACE_MISSING,
@@ -178,20 +213,32 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
     let to = target(call)?;
     let missing = "send the archive as the file 'file' of a multipart/form-data body";
     let archive = call.file.clone().ok_or_else(|| Refusal::Told(codes::DATA_EMPTY, missing.into()))?;
-    let _turn = search::look_into_texts(call)?;
-    let read = tokio::task::spawn_blocking(move || archive::read(archive)).await;
-    let found = read.map_err(|error| ApiError::fault(&error))?.map_err(|error| {
+    // The unpacked size is not known in advance, so a small archive is tried without a slot first.
+    let (packed, small) = (archive.len() as u64, archive.clone());
+    let limit = SMALL_TRANSFER_BYTES.min(packed * archive::MAX_EXPANSION);
+    let read = match packed {
+        ..=SMALL_TRANSFER_BYTES => offload_if(true, move || archive::read_within(&small, limit)).await?,
+        _ => Err(ArchiveError::TooLarge(limit)),
+    };
+    let (read, _slot) = match read {
+        Err(ArchiveError::TooLarge(_)) => {
+            let slot = search::look_into_texts(call)?;
+            offload_if(true, move || (archive::read(archive), Some(slot))).await?
+        }
+        read => (read, None),
+    };
+    let found = read.map_err(|error| {
         let code = match error {
             ArchiveError::Empty(_) => codes::DATA_EMPTY,
             ArchiveError::Metadata(..) => codes::METADATA_ILLEGAL,
-            ArchiveError::TooLarge | ArchiveError::Duplicate(_) | ArchiveError::Ambiguous { .. } => {
+            ArchiveError::TooLarge(_) | ArchiveError::Duplicate(_) | ArchiveError::Ambiguous { .. } => {
                 codes::PARSING_DATA_FAILED
             }
         };
         Refusal::Told(code, error.to_string())
     })?;
     let taken = take_in(call, &to, found.items).await?;
-    Ok(told(call, IMPORTED, &taken, &found.unrecognised, &found.ignored)?)
+    Ok(told(call, &to, IMPORTED, &taken, &found.unrecognised, &found.ignored)?)
 }
 
 /// A configuration to clone, and its new name where it gets one.
@@ -213,6 +260,13 @@ pub(super) async fn clone(call: &Call<'_>) -> Outcome {
 }
 
 async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
+    // Counted before parsing, which takes 25 times the size of an empty item.
+    if call.body.iter().filter(|byte| b"{[".contains(byte)).nth(MAX_CLONED + 1).is_some() {
+        return Err(ApiError::illegal(format!(
+            "a clone takes at most {MAX_CLONED} configurations: clone in parts"
+        ))
+        .into());
+    }
     let chosen: Vec<Chosen> = serde_json::from_slice(call.body).map_err(|error| {
         ApiError::illegal(format!(
             "the body is a JSON list of {{\"cfgId\":…,\"dataId\":…,\"group\":…}}: {error}"
@@ -222,12 +276,13 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         return Err(Refusal::Told(codes::NO_SELECTED_CONFIG, "the list in the body is empty".into()));
     }
     let to = target(call)?;
-    let _turn = search::look_into_texts(call)?;
     let configs = &call.app.configs;
     let ids: HashSet<u64> = chosen.iter().filter_map(|chosen| chosen.cfg_id.trim().parse().ok()).collect();
     let known = configs.index().by_ids(&ids).into_iter();
     let known: HashMap<String, ConfigKey> =
         known.filter_map(|key| Some((configs.index().get(&key)?.id.to_string(), key))).collect();
+    let sources = chosen.iter().filter_map(|chosen| known.get(chosen.cfg_id.trim()));
+    let _slot = slot_for(call, sources.filter(|key| call.sees(*key)))?;
     let (mut items, mut unrecognised, mut bytes) = (Vec::new(), Vec::new(), 0);
     for Chosen { cfg_id, data_id, group } in chosen {
         let item = match known.get(cfg_id.trim()) {
@@ -240,7 +295,10 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
         };
         bytes += item.text.len() as u64;
         if bytes > archive::MOST {
-            return Err(Refusal::Told(codes::PARSING_DATA_FAILED, ArchiveError::TooLarge.to_string()));
+            return Err(Refusal::Told(
+                codes::PARSING_DATA_FAILED,
+                ArchiveError::TooLarge(archive::MOST).to_string(),
+            ));
         }
         for (new, old) in [(data_id, &mut item.data_id), (group, &mut item.group)] {
             if !new.trim().is_empty() {
@@ -251,32 +309,32 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
     }
     // Syntax errors were reported when the originals were published.
     let taken = Taken { mistakes: Vec::new(), ..take_in(call, &to, items).await? };
-    Ok(told(call, CLONED, &taken, &unrecognised, &[])?)
+    Ok(told(call, &to, CLONED, &taken, &unrecognised, &[])?)
 }
 
 /// Those with the ids that are listed, or all that the other parameters name.
-fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
+async fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     if let Some(ids) = call.params.get("ids") {
         let ids = ask::ids(ids)?;
         let mut keys = call.app.configs.index().by_ids(&ids);
         keys.retain(|key| call.sees(key));
         return Ok(keys);
     }
-    let text = |names: &[&str]| call.params.get_any(names).unwrap_or_default();
+    let text = |names: &[&str]| search::term(call, names);
     let search = Search {
         namespace: ask::namespace(call)?.to_owned(),
-        data_id: Pattern::wild(text(&["dataId"])),
-        group: Pattern::wild(text(&["groupName", "group"])),
-        app: text(&["appName"]).to_owned(),
+        data_id: Pattern::wild(text(&["dataId"])?),
+        group: Pattern::wild(text(&["groupName", "group"])?),
+        app: text(&["appName"])?.to_owned(),
         ..Search::default()
     };
-    Ok(search::found(call, &search).into_iter().map(|(key, _)| key).collect())
+    Ok(search::found(call, &search, search::ALL).await?.1.into_iter().map(|(key, _)| key).collect())
 }
 
 /// Sends an archive while it is made.
 pub(super) async fn export(call: &Call<'_>, style: Style) -> Outcome {
-    let keys = selected(call)?;
-    let turn = search::look_into_texts(call)?;
+    let keys = selected(call).await?;
+    let turn = slot_for(call, keys.iter())?;
     let (mut source, stream) = stream();
     let configs = call.app.configs.clone();
     let count = keys.len();

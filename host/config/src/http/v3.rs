@@ -8,11 +8,11 @@ use super::{ask, history, listen, search, text, transfer, v2};
 use crate::Found;
 use crate::archive::Style;
 use ::http::StatusCode;
-use muster_core::config::{BETA, GrayRule};
+use muster_core::config::{BETA, GrayRule, parse_tags};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::{ApiError, Dialect};
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, Routes, Version};
+use muster_protocols::http::router::{DELETE, Family, GET, Outcome, POST, PUT, Routes, Version};
 use muster_protocols::{later, soon};
 use serde::Serialize;
 use serde_json::Value;
@@ -21,6 +21,8 @@ const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 
 pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     table.read(V3, GET, "/v3/client/cs/config", soon!(client_get_at_once, client_get));
+    table.write(V3, PUT, "/v3/admin/cs/config/metadata", later!(update_metadata));
+    table.write(V3, POST, "/v3/admin/cs/ops/localCache", later!(refresh_cache));
     for base in ["/v3/admin/cs", "/v3/console/cs"] {
         let path = |end: &str| format!("{base}/{end}");
         table.read(V3, GET, path("config"), later!(get));
@@ -116,6 +118,24 @@ async fn get(call: &Call<'_>) -> Outcome {
 
 async fn beta(call: &Call<'_>) -> Outcome {
     detail(call, BETA, "Config is not in beta.").await
+}
+
+/// Changes the description and the tags. An absent parameter keeps its value, and an empty one clears it.
+async fn update_metadata(call: &Call<'_>) -> Outcome {
+    let key = ask::key(call)?;
+    ask::guards(call)?.refuse_rest("a change of metadata")?;
+    let (description, tags) =
+        (call.params.raw("desc").map(Into::into), call.params.raw("configTags").map(parse_tags));
+    if !call.app.configs.annotate(key, description, tags, ask::author(call)).await? {
+        return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text::MISSING));
+    }
+    reply::data(&true)
+}
+
+/// The cache follows the store by itself, so this only waits until the node has every committed write.
+async fn refresh_cache(call: &Call<'_>) -> Outcome {
+    call.app.configs.fresh().await.map_err(|error| ApiError::unavailable(&error))?;
+    reply::data(&"Local cache updated from store successfully!").map(super::unchanged)
 }
 
 async fn export(call: &Call<'_>) -> Outcome {

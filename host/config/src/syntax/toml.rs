@@ -5,7 +5,19 @@ use std::borrow::Cow;
 use std::iter::{once, successors};
 use toml::de::DeTable;
 
+/// The parser builds a tree of 100 times the size of dense content, and more for dotted keys.
+const MAX_BYTES: usize = 256 << 10;
+
 pub(super) fn check(text: &str) -> Parsed {
+    if text.len() > MAX_BYTES {
+        let limit = MAX_BYTES >> 10;
+        return fail(
+            0,
+            format!(
+                "TOML above {limit} KiB cannot be checked; split it, or exempt it with a [[config.rule]]"
+            ),
+        );
+    }
     if DeTable::parse(text).is_ok() {
         return Ok(());
     }

@@ -2,6 +2,7 @@
 //!
 //! Declarations in a DOCTYPE are only searched for the names of entities, and no entity is expanded or fetched.
 
+use super::MAX_TRACKED_NAMES;
 use super::mistake::{Parsed, fail};
 use std::collections::HashSet;
 
@@ -71,7 +72,11 @@ impl<'a> Parser<'a> {
             if self.eat("<!ENTITY") {
                 self.skip_spaces();
                 let name = self.take_while(is_name_char);
-                self.entities.insert(name);
+                if self.entities.len() < MAX_TRACKED_NAMES {
+                    self.entities.insert(name);
+                } else {
+                    self.has_unread_dtd = true;
+                }
             }
             let at = self.at;
             match self.next() {
@@ -129,7 +134,10 @@ impl<'a> Parser<'a> {
         let mut names = HashSet::new();
         while self.skip_spaces() && self.rest().starts_with(is_name_char) {
             let start = self.at;
-            if !names.insert(self.attribute()?.0) {
+            let (name, _) = self.attribute()?;
+            let is_new =
+                if names.len() < MAX_TRACKED_NAMES { names.insert(name) } else { !names.contains(name) };
+            if !is_new {
                 return fail(start, "duplicate attribute");
             }
         }

@@ -6,6 +6,7 @@
 mod node;
 mod scanner;
 
+use super::MAX_TRACKED_NAMES;
 use super::mistake::{Parsed, fail};
 use node::Node;
 use scanner::{Mark, Scanner, is_blank, is_break};
@@ -231,7 +232,9 @@ impl<'a> Parser<'a> {
         key: Node<'a>,
         value: impl FnOnce(&mut Self) -> Parsed<Node<'a>>,
     ) -> Parsed {
-        if key.is_unique_key() && !self.is_merging && !keys.insert(key) {
+        let mut is_new =
+            || if keys.len() < MAX_TRACKED_NAMES { keys.insert(key) } else { !keys.contains(&key) };
+        if key.is_unique_key() && !self.is_merging && !is_new() {
             return fail(start.offset, "duplicate key");
         }
         let was_merging = self.is_merging;
@@ -269,7 +272,8 @@ impl<'a> Parser<'a> {
                 let name = self.anchor_name()?;
                 let unknown =
                     || fail(start.offset, "no anchor has this name; quote a value that starts with '*'");
-                self.anchors.get(name).copied().map_or_else(unknown, Ok)?
+                let untracked = (self.anchors.len() >= MAX_TRACKED_NAMES).then_some(Node::Other);
+                self.anchors.get(name).copied().or(untracked).map_or_else(unknown, Ok)?
             }
             Some('@') => return self.fail("quote a value that starts with '@'; only Maven replaces @name@"),
             _ if self.starts_plain_scalar(is_in_flow) => {
@@ -351,7 +355,7 @@ impl<'a> Parser<'a> {
                 Some('&') if properties.anchor.is_none() => {
                     let name = self.anchor_name()?;
                     // The node may refer to itself.
-                    self.anchors.insert(name, Node::Other);
+                    self.define_anchor(name, Node::Other);
                     properties.anchor = Some(name);
                 }
                 Some('!') if !properties.has_tag => properties.has_tag = self.tag().map(|()| true)?,
@@ -373,9 +377,15 @@ impl<'a> Parser<'a> {
     fn finish(&mut self, properties: Properties<'a>, node: Node<'a>) -> Node<'a> {
         let node = if properties.has_tag { Node::Other } else { node };
         if let Some(name) = properties.anchor.filter(|_| node != Node::Other) {
-            self.anchors.insert(name, node);
+            self.define_anchor(name, node);
         }
         node
+    }
+
+    fn define_anchor(&mut self, name: &'a str, node: Node<'a>) {
+        if self.anchors.len() < MAX_TRACKED_NAMES || self.anchors.contains_key(name) {
+            self.anchors.insert(name, node);
+        }
     }
 
     /// Parses `&name` or `*name`.

@@ -72,6 +72,13 @@ pub enum Act {
         /// the name of the gray version
         gray: Option<String>,
     },
+    /// Changes the description and the tags of the formal version, without a history record.
+    Annotate {
+        /// The new description; `None` keeps it.
+        description: Option<Box<str>>,
+        /// The new tags; `None` keeps them.
+        tags: Option<Vec<Box<str>>>,
+    },
     /// no text any more, for everybody or for those of a gray version
     Remove {
         /// the name of the gray version

@@ -15,7 +15,7 @@ pub enum Unfit {
     /// nothing but white space
     #[error("content is blank : {0}")]
     Blank(String),
-    /// more UTF-16 units than there may be
+    /// more bytes than there may be
     #[error("invalid content, over {0}")]
     Long(usize),
     /// a tag of a gray version has other characters than letters, digits and `_-.:`
@@ -47,10 +47,18 @@ pub fn check(text: &str, given: &Given, gray: Option<&GrayRule>) -> Result<(), U
     if text.trim().is_empty() {
         return Err(Unfit::Blank(text.chars().take(LONGEST_TAG).collect()));
     }
-    if text.len() > LONGEST_TEXT && text.encode_utf16().count() > LONGEST_TEXT {
+    if text.len() > LONGEST_TEXT {
         return Err(Unfit::Long(LONGEST_TEXT));
     }
     gray.map_or(Ok(()), check_rule)?;
+    check_notes(given)
+}
+
+/// Validates what is stored beside the content.
+///
+/// # Errors
+/// Returns [`Unfit`] for the first field that is too long.
+pub fn check_notes(given: &Given) -> Result<(), Unfit> {
     let tags = given.tags.as_deref().unwrap_or_default();
     if tags.len() > MOST_TAGS {
         return Err(Unfit::ManyTags);
@@ -111,7 +119,10 @@ mod tests {
     fn c011_c012_a_text_is_neither_blank_nor_too_long() {
         assert_eq!(says(" \n", Given::default(), None), "content is blank :  \n");
         assert_eq!(says(&"x".repeat(LONGEST_TEXT), Given::default(), None), "fine");
-        assert_eq!(says(&"é".repeat(LONGEST_TEXT), Given::default(), None), "fine");
+        assert_eq!(
+            says(&"€".repeat(LONGEST_TEXT / 2), Given::default(), None),
+            "invalid content, over 10485760"
+        );
         assert_eq!(
             says(&"x".repeat(LONGEST_TEXT + 1), Given::default(), None),
             "invalid content, over 10485760"

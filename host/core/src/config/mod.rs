@@ -5,6 +5,7 @@
 
 mod act;
 mod gray;
+mod history_budget;
 mod holding;
 mod key;
 mod limits;
@@ -15,20 +16,21 @@ mod syntax;
 
 pub use act::{Act, Edit, NamespaceAct, Pieces};
 pub use gray::{BETA, Gray, GrayRule, Reader, Visible};
+pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use holding::{Held, Holding};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
-pub use limits::{Unfit, check, check_rule};
+pub use limits::{Unfit, check, check_notes, check_rule};
 pub use quota::{Over, Quota, Quotas, Scope};
 pub use record::{
     Appended, Config, Counters, Given, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace,
-    Version, listed,
+    Version, listed, parse_tags,
 };
 pub use search::{Pattern, Search};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
 
 /// Gray versions of one configuration. Source: Nacos `nacos.config.gray.version.max.count`.
 pub const MOST_GRAY: usize = 10;
-/// Longest text, UTF-16 units. Source: Nacos `PropertyUtil`, `maxContent`.
+/// Maximum size of new content, in bytes of UTF-8. Source: Nacos `PropertyUtil`, `maxContent`.
 pub const LONGEST_TEXT: usize = 10 << 20;
 /// Tags of one configuration, and the longest. Source: Nacos `ParamUtils`.
 pub const MOST_TAGS: usize = 5;

@@ -80,8 +80,10 @@ pub enum Over {
 #[derive(Debug, Default)]
 pub struct Quotas {
     set: BTreeMap<Scope, Quota>,
-    /// configurations for everybody; none where there is no such one
+    /// Number of configurations with any version, for scopes that have some.
     usage: BTreeMap<Scope, usize>,
+    /// New configurations that are being written, with the number of writes of each.
+    reserved: BTreeMap<ConfigKey, usize>,
 }
 
 impl Quotas {
@@ -95,6 +97,7 @@ impl Quotas {
 
     /// There is `key` from now on, or no more.
     pub fn count(&mut self, key: &ConfigKey, is_there: bool) {
+        self.reserved.remove(key);
         for scope in [Scope::Cluster, Scope::of(key)] {
             let count = self.usage.entry(scope.clone()).or_default();
             *count = if is_there { *count + 1 } else { count.saturating_sub(1) };
@@ -109,18 +112,27 @@ impl Quotas {
         (self.set.get(scope).copied().unwrap_or_default(), self.usage.get(scope).copied().unwrap_or_default())
     }
 
-    /// How many configurations every namespace has that has any.
-    pub fn by_namespace(&self) -> BTreeMap<String, usize> {
-        let mut all = BTreeMap::new();
-        for (scope, count) in &self.usage {
-            let namespace = match scope {
-                Scope::Cluster => continue,
-                Scope::Group(_) => PUBLIC,
-                Scope::Namespace(namespace) => namespace,
-            };
-            *all.entry(namespace.to_owned()).or_default() += count;
+    /// Whether any quota is set.
+    pub fn is_enforced(&self) -> bool {
+        !self.set.is_empty()
+    }
+
+    /// Counts the new configuration `key` against the quotas of others, until it is counted or released.
+    pub fn reserve(&mut self, key: &ConfigKey) {
+        *self.reserved.entry(key.clone()).or_default() += 1;
+    }
+
+    /// Ends a reservation.
+    pub fn release(&mut self, key: &ConfigKey) {
+        match self.reserved.get_mut(key) {
+            Some(writes @ 2..) => *writes -= 1,
+            _ => drop(self.reserved.remove(key)),
         }
-        all
+    }
+
+    fn reserved_by_others(&self, scope: &Scope, key: &ConfigKey) -> usize {
+        let is_inside = |other: &ConfigKey| *scope == Scope::Cluster || Scope::of(other) == *scope;
+        self.reserved.keys().filter(|other| *other != key && is_inside(other)).count()
     }
 
     /// Whether a text of so many bytes may be published as `key`.
@@ -133,7 +145,7 @@ impl Quotas {
         }
         for scope in [Scope::Cluster, Scope::of(key)] {
             let (Quota { quota, max_size, .. }, usage) = self.of(&scope);
-            if is_new && quota > 0 && usage as u64 >= quota {
+            if is_new && quota > 0 && (usage + self.reserved_by_others(&scope, key)) as u64 >= quota {
                 return Err(Over::Many { scope, most: quota });
             }
             if max_size > 0 && bytes > max_size {
@@ -170,6 +182,19 @@ mod tests {
         quotas.count(&app, false);
         quotas.set(Scope::Cluster, None);
         assert_eq!((quotas.of(&group).1, quotas.check(&app, true, 1)), (0, Ok(())));
-        assert_eq!(quotas.by_namespace(), BTreeMap::from([("dev".to_owned(), 1)]));
+    }
+
+    #[test]
+    fn writes_in_flight_count_once() {
+        let [a, b, c] = ["a", "b", "c"].map(|name| ConfigKey::new("dev", "G", name));
+        let mut quotas = Quotas::default();
+        quotas.set(Scope::of(&a), quota(2, 0));
+        [&a, &b, &b].into_iter().for_each(|key| quotas.reserve(key));
+        assert!(quotas.check(&b, true, 1).is_ok() && quotas.check(&c, true, 1).is_err());
+        quotas.count(&a, true);
+        quotas.release(&b);
+        assert!(quotas.check(&b, true, 1).is_ok() && quotas.check(&c, true, 1).is_err());
+        quotas.release(&b);
+        assert_eq!(quotas.check(&c, true, 1), Ok(()));
     }
 }

@@ -1,6 +1,6 @@
 //! What is kept of a configuration, of its past, and of a namespace.
 
-use super::{ConfigKey, Gray, GrayRule};
+use super::{ConfigKey, Gray, GrayRule, MOST_TAGS};
 use crate::time::Millis;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -203,7 +203,16 @@ pub struct Given {
 
 /// The words of a list with commas, as tags are given.
 pub fn listed(text: &str) -> Vec<Box<str>> {
-    text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(Into::into).collect()
+    words(text).collect()
+}
+
+/// Parses the tags of a publication. Stops at one more than [`MOST_TAGS`], which is enough to refuse it.
+pub fn parse_tags(text: &str) -> Vec<Box<str>> {
+    words(text).take(MOST_TAGS + 1).collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = Box<str>> {
+    text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(Into::into)
 }
 
 /// A configuration: everything but its texts.

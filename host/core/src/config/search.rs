@@ -14,7 +14,16 @@ impl Pattern {
 
     /// `text`, in which each `*` stands for anything (C-037); anything when it is blank.
     pub fn wild(text: &str) -> Self {
-        if text.is_empty() { Self::default() } else { Self(text.split('*').map(str::to_owned).collect()) }
+        let Some((first, rest)) = text.split_once('*') else { return Self::exact(text) };
+        let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+        // Without empty pieces, each step of a match consumes text.
+        let middle = middle.split('*').filter(|piece| !piece.is_empty());
+        Self([first].into_iter().chain(middle).chain([last]).map(str::to_owned).collect())
+    }
+
+    /// Whether it matches every text.
+    pub fn matches_all(&self) -> bool {
+        self.0.iter().all(String::is_empty)
     }
 
     /// Whether `text` is like that. Time is that of its length and the pattern's.
@@ -48,6 +57,15 @@ pub struct Search {
 }
 
 impl Search {
+    /// Whether it wants every configuration of its namespace.
+    pub fn is_unfiltered(&self) -> bool {
+        self.data_id.matches_all()
+            && self.group.matches_all()
+            && self.app.is_empty()
+            && self.tags.is_empty()
+            && self.kinds.is_empty()
+    }
+
     /// Whether it wants this one. Those without a formal version are in no list.
     pub fn wants(&self, key: &ConfigKey, config: &Config) -> bool {
         let Some(formal) = &config.formal else { return false };

@@ -11,7 +11,7 @@ impl Edit {
     /// The command that does it, for the oldest release that can.
     pub fn command(self) -> Command {
         let command = match &self.act {
-            Act::Commit { .. } | Act::Purge { .. } => Command::ChunkedConfig,
+            Act::Commit { .. } | Act::Purge { .. } | Act::Annotate { .. } => Command::ChunkedConfig,
             Act::Gather { .. } | Act::Publish { gray: Some(GrayRule::Labels(_)), .. } => Command::LaterConfig,
             Act::Publish { .. } | Act::Remove { .. } => Command::Config,
         };
@@ -52,6 +52,7 @@ pub(super) fn edit<R: Rows>(rows: &R, edit: &Edit) -> Result<Changes, R::Error> 
         Act::Commit { upload, md5, given, gray, only_if } => {
             commit(rows, edit, &Publication::new(*md5, given, gray, only_if), *upload)
         }
+        Act::Annotate { description, tags } => annotate(rows, edit, description.as_deref(), tags.as_deref()),
         Act::Remove { gray } => delete(rows, edit, gray.as_deref().unwrap_or_default()),
         Act::Purge { gray } => purge(rows, &edit.key, gray.as_deref().unwrap_or_default()),
     }
@@ -128,6 +129,22 @@ fn commit<R: Rows>(
     }
     changes.push(remove(RowKey::Upload(id)));
     Ok((reply, changes))
+}
+
+fn annotate<R: Rows>(
+    rows: &R,
+    edit: &Edit,
+    description: Option<&str>,
+    tags: Option<&[Box<str>]>,
+) -> Result<Changes, R::Error> {
+    let Some(mut config) = config_of(rows, &edit.key)? else { return Ok((Reply::Missing, Vec::new())) };
+    let Some(formal) = &mut config.formal else { return Ok((Reply::Missing, Vec::new())) };
+    let mut notes = formal.notes.take().unwrap_or_default();
+    notes.description = description.map(Into::into).or(notes.description);
+    notes.tags = tags.map_or(notes.tags, <[_]>::to_vec);
+    formal.notes = (*notes != Notes::default()).then_some(notes);
+    formal.modified = edit.at;
+    Ok((Reply::Done, vec![put(RowKey::Config(edit.key.clone()), Row::Config(config))]))
 }
 
 fn delete<R: Rows>(rows: &R, edit: &Edit, gray: &str) -> Result<Changes, R::Error> {
@@ -384,6 +401,35 @@ mod tests {
             _ => None,
         });
         assert_eq!(counted, Some(200));
+    }
+
+    #[test]
+    fn a_trim_removes_a_prefix_of_the_history_and_every_reference_to_it() {
+        let mut full = MemoryRows::default();
+        full.run(&Command::AppendPast);
+        for _ in 0..40 {
+            full.run(&act(1, publish("x")));
+        }
+        // The configuration has the number 1, and its records 2 to 41.
+        for through in 1..=41 {
+            let mut rows = full.clone();
+            let trim = crate::config::HistoryTrim { key: key(), through };
+            rows.run(&Command::TrimHistory(vec![trim.clone(), trim]));
+            let (mut stored, mut referenced, mut bytes) = (Vec::new(), Vec::new(), 0);
+            for row in &rows.0 {
+                match row {
+                    (RowKey::PastText(number), _) => stored.push(*number),
+                    (RowKey::Past(_, number), Row::Past(past)) => {
+                        referenced.extend(past.appended.iter().chain([number]).copied());
+                    }
+                    (_, Row::ConfigCounters(counters)) => bytes = counters.past_bytes,
+                    _ => {}
+                }
+            }
+            referenced.extend(config(&rows).unwrap().appended);
+            let expected: Vec<u64> = (through + 1..=41).collect();
+            assert_eq!((&stored, &referenced, bytes), (&expected, &expected, 41 - through));
+        }
     }
 
     #[test]

@@ -23,7 +23,8 @@ pub use upload::{CHUNK_PAGE, Chunks, MAX_INLINE, Upload, UploadAct, split};
 use crate::access::{AccessKey, AccessRow, Act as AccessAct};
 use crate::audit::{Book, Ends, Entry};
 use crate::config::{
-    Appended, Config, ConfigKey, Counters, Edit, Namespace, NamespaceAct, Past, PastPlace, Quota, Scope,
+    Appended, Config, ConfigKey, Counters, Edit, HistoryTrim, Namespace, NamespaceAct, Past, PastPlace,
+    Quota, Scope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
@@ -343,13 +344,15 @@ pub enum Command {
     Upload(UploadAct),
     /// [`Command::Config`] with an act that only releases which know chunks can apply.
     ChunkedConfig(Box<Edit>),
+    /// Removes the oldest history records of some configurations.
+    TrimHistory(Vec<HistoryTrim>),
 }
 
 impl Command {
     /// Which release has to be there to apply it: the level of every earlier one is 0.
     pub const fn level(&self) -> u32 {
         match self {
-            Self::Upload(_) | Self::ChunkedConfig(_) => 6,
+            Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) => 6,
             Self::AppendPast => 5,
             Self::Turned(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
             Self::Access(_) | Self::Recorded(_) => 3,
@@ -499,6 +502,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
                 None => rows.get(&key)?.map(|_| remove(key)).into_iter().collect(),
             }
         }
+        Command::TrimHistory(trims) => past::trim(rows, trims)?,
         Command::AppendPast => past::append(rows)?,
         Command::Access(act) => return access::run(rows, act),
         Command::Recorded(recorded) => return audit::run(rows, recorded, Book::Changes),

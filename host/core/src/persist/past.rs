@@ -9,9 +9,11 @@
 use super::upload::remove_content;
 use super::{Change, Row, RowKey, Rows, put, remove};
 use crate::config::{
-    Appended, Config, ConfigKey, Counters, Edit, GrayRule, Keep, Operation, Past, PastPlace, Version,
+    Appended, Config, ConfigKey, Counters, Edit, GrayRule, HistoryTrim, Keep, Operation, Past, PastPlace,
+    Version,
 };
 use crate::time::Millis;
+use std::collections::BTreeMap;
 
 /// Records that one write may forget: more than it adds, so that they become fewer.
 const FORGET: usize = 8;
@@ -25,6 +27,20 @@ const MOST_APPENDED: usize = 15;
 pub(super) fn append<R: Rows>(rows: &R) -> Result<Vec<Change>, R::Error> {
     let counters = Counters { appends: true, ..Journal::read(rows)?.counters };
     Ok(vec![put(RowKey::ConfigCounters, Row::ConfigCounters(counters))])
+}
+
+/// Removes the oldest records of some configurations.
+pub(super) fn trim<R: Rows>(rows: &R, trims: &[HistoryTrim]) -> Result<Vec<Change>, R::Error> {
+    if trims.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut journal = Journal::read(rows)?;
+    // The last trim of a configuration counts, so no row changes twice.
+    let last: BTreeMap<_, _> = trims.iter().map(|trim| (&trim.key, trim.through)).collect();
+    for (key, through) in last {
+        journal.trim(rows, key, through)?;
+    }
+    Ok(journal.into_changes())
 }
 
 /// The records, as one write leaves them.
@@ -100,12 +116,43 @@ impl Journal {
                 numbers.extend(past.appended.iter().chain([number]));
             }
         }
+        self.remove_all(rows, numbers)?;
+        Ok(is_complete)
+    }
+
+    /// Removes the records of `config` up to the number `through`, also from the row that lists them: readers expect every
+    /// listed record to exist unless it is older than the whole history.
+    fn trim<R: Rows>(&mut self, rows: &R, config: &ConfigKey, through: u64) -> Result<(), R::Error> {
+        let named = rows.past_of(config, HistoryTrim::MAX_RECORDS + 1)?;
+        let own_row = (named.len() <= HistoryTrim::MAX_RECORDS).then(|| RowKey::Config(config.clone()));
+        for key in named.into_iter().chain(own_row) {
+            let Some(mut row) = rows.get(&key)? else { continue };
+            let appended = match &mut row {
+                Row::Past(past) => &mut past.appended,
+                Row::Config(config) => &mut config.appended,
+                _ => continue,
+            };
+            let removed: Vec<u64> = appended.extract_if(.., |number| *number <= through).collect();
+            let is_changed = !removed.is_empty();
+            self.remove_all(rows, removed)?;
+            match key {
+                RowKey::Past(_, number) if number <= through => self.remove_all(rows, vec![number])?,
+                _ => {
+                    self.changes.extend(is_changed.then(|| put(key, row)));
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn remove_all<R: Rows>(&mut self, rows: &R, numbers: Vec<u64>) -> Result<(), R::Error> {
         for number in numbers {
             if let Some(record) = Record::read(rows, number)? {
                 self.remove(rows, record)?;
             }
         }
-        Ok(is_complete)
+        Ok(())
     }
 
     /// All changes, and no others.

@@ -25,7 +25,7 @@ pub use call::{Asked, Call, agent, client_address, header_text};
 pub use error::{ApiError, Dialect};
 pub use front::{Front, Gate, Otherwise};
 pub use page::{Page, page, required_page};
-pub use recorder::Recorder;
+pub use recorder::{Recorder, Unchanged};
 pub use router::{Answer, Outcome, Router, Routes, Run, Table};
 pub use server::serve;
 pub use settings::{Compatibility, Limits, Settings};

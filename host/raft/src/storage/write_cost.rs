@@ -75,6 +75,7 @@ fn removes(command: &Command) -> bool {
             command,
             Command::DeregisterInstance { .. }
                 | Command::DeleteService { .. }
+                | Command::TrimHistory(_)
                 | Command::SetHealth { .. }
                 | Command::SetSwitch { .. }
                 | Command::SetOverlay { overlay: None, .. }

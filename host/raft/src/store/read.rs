@@ -1,6 +1,6 @@
 //! Reading rows from the file: what nobody keeps in memory.
 
-use crate::schema::tables::{ROWS, past_of, row_key};
+use crate::schema::tables::{ROWS, past_of, past_places, row_key};
 use crate::storage::chunked_content::joined_row;
 use crate::storage::db::{Db, DbError, TxnError, blocking, decode};
 use crate::storage::rows::{LatestRows, change_of};
@@ -99,6 +99,38 @@ impl Store {
             read.await.map_err(|error| GetError { message: error.to_string() })
         })
     }
+
+    /// Returns the number, the configuration and the content size of at most `count` history records, oldest first, starting
+    /// at the number `from`.
+    ///
+    /// # Errors
+    /// [`GetError`].
+    pub fn history_sizes(&self, from: u64, count: usize) -> BoxFuture<'_, Result<HistorySizes, GetError>> {
+        Box::pin(async move {
+            let read = blocking(&self.0.parts.db, move |db| db.read(|txn| history_sizes(txn, from, count)));
+            read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+}
+
+type HistorySizes = Vec<(u64, ConfigKey, u64)>;
+
+fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<HistorySizes, TxnError> {
+    let (range, mut sizes) = (past_places(from), Vec::new());
+    for entry in
+        txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.take(count)
+    {
+        let (key, value) = entry?;
+        let Change { key, row } = change_of(key.value(), value.value())?;
+        sizes.push(match (&key, row) {
+            (RowKey::PastPlace(number), Some(Row::PastPlace(place))) => (*number, place.key, place.bytes),
+            (RowKey::PastPlace(number), Some(Row::Appended(record))) => {
+                (*number, record.key, record.past.version.size)
+            }
+            _ => return Err(no_record(&key)),
+        });
+    }
+    Ok(sizes)
 }
 
 fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {

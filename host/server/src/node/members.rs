@@ -64,7 +64,7 @@ fn answers(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: 
         async move { tokio::task::spawn_blocking(move || files.piece(&part)).await.ok() }
     });
     let index = configs.index().clone();
-    answers.on(LISTENING, move |wanted| std::future::ready(Some(index.heard(&wanted))));
+    answers.on(LISTENING, move |wanted| Arc::clone(&index).heard(wanted));
     let lives = registry.lives.clone();
     answers
         .on(VERSIONS, move |asked: Versions| std::future::ready(Some(lives.versions(asked.name.as_deref()))));

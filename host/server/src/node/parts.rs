@@ -149,6 +149,7 @@ pub(super) fn config_options(settings: &Settings) -> muster_config::Options {
         past: settings.config.history,
         past_bytes: settings.config.history_size.len() as u64,
         cache: settings.config.cache.len() as u64,
+        max_listeners_per_client: settings.config.max_listeners_per_client,
         syntax: settings.config.syntax.clone(),
     }
 }

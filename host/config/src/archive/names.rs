@@ -1,0 +1,32 @@
+//! Maps groups and data ids to the parts of entry names, and back.
+//!
+//! A name that would lead out of its folder, or that an import would take for something else, has its first character
+//! percent-encoded. No group or data id contains `%`, so this is reversible.
+
+use super::entries::CLUTTER;
+use super::{METADATA, OLD_METADATA};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode_byte, utf8_percent_encode};
+
+const SEPARATORS: &AsciiSet = &CONTROLS.add(b'/').add(b'\\').add(b'%');
+
+/// Returns the name of the entry for a configuration.
+pub(super) fn entry_name(group: &str, data_id: &str) -> String {
+    let is_drive = matches!(group.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
+    format!("{}/{}", encode(group, is_drive || is_special(group)), encode(data_id, is_special(data_id)))
+}
+
+fn is_special(name: &str) -> bool {
+    [".", "..", METADATA, OLD_METADATA].contains(&name) || CLUTTER.contains(&name)
+}
+
+/// A special name starts with an ASCII character.
+fn encode(name: &str, is_special: bool) -> String {
+    let (first, rest) = name.split_at(usize::from(is_special));
+    let first: String = first.bytes().map(percent_encode_byte).collect();
+    format!("{first}{}", utf8_percent_encode(rest, SEPARATORS))
+}
+
+/// Returns the group or data id that a part of an entry name stands for.
+pub(super) fn decode(part: &str) -> String {
+    percent_decode_str(part).decode_utf8_lossy().into_owned()
+}

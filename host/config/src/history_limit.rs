@@ -1,0 +1,114 @@
+//! Keeps the history within its size limit, at the expense of the namespaces that use most of it.
+//!
+//! The node that takes a write checks the size now and then, and proposes the trims that [`HistoryUsage`] plans. While a voter's
+//! release does not know trims, each write carries the limit instead, and the oldest records of any namespace are removed.
+
+use muster_core::config::{ConfigKey, HistoryTrim, HistoryUsage};
+use muster_core::persist::{Command, Row, RowKey};
+use muster_raft::{GetError, ProposeError, Store};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use tokio::sync::Mutex;
+
+/// The size is checked whenever this node has written 1/64 of the limit.
+const CHECKS_PER_LIMIT: u64 = 64;
+/// A trim frees 1/8 of the limit, which amortizes its scans.
+const FREED_FRACTION: u64 = 8;
+/// Records that are read at a time.
+const SCAN_PAGE: usize = 4_096;
+
+#[derive(Debug, thiserror::Error)]
+enum TrimError {
+    #[error(transparent)]
+    Read(#[from] GetError),
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+}
+
+pub(crate) struct HistoryLimit {
+    store: Store,
+    max_bytes: u64,
+    /// Bytes written through this node since the last check.
+    unchecked: AtomicU64,
+    /// See [`HistoryLimit::fallback_bytes`]. Depends on how the last trim ended.
+    fallback: AtomicU64,
+    trimming: Arc<Mutex<()>>,
+}
+
+impl HistoryLimit {
+    pub(crate) fn new(store: Store, max_bytes: u64) -> Self {
+        // The first write checks.
+        let unchecked = AtomicU64::new(max_bytes);
+        Self { store, max_bytes, unchecked, fallback: AtomicU64::new(u64::MAX), trimming: Arc::default() }
+    }
+
+    /// Returns the size above which the state machine removes the oldest records by itself.
+    pub(crate) fn fallback_bytes(&self) -> u64 {
+        self.fallback.load(Relaxed)
+    }
+
+    /// Precedes a write that adds at most `bytes` to the history. Only the write that makes a check due waits for it, which
+    /// slows writers down in proportion to what they write.
+    pub(crate) async fn before_write(self: &Arc<Self>, bytes: u64) {
+        if self.unchecked.fetch_add(bytes, Relaxed) + bytes < self.max_bytes / CHECKS_PER_LIMIT {
+            return;
+        }
+        self.unchecked.store(0, Relaxed);
+        let (limit, trimming) = (Arc::clone(self), Arc::clone(&self.trimming).lock_owned().await);
+        #[allow(
+            clippy::disallowed_methods,
+            reason = "awaited here; a task, so that it outlives a cancelled request"
+        )]
+        let task = tokio::spawn(async move {
+            let _trimming = trimming;
+            let outcome = limit.trim().await;
+            let fallback = match &outcome {
+                Ok(()) => u64::MAX,
+                Err(TrimError::Propose(ProposeError::Unstorable { .. })) => limit.max_bytes,
+                // A passing failure, such as an election, must not cost other namespaces their history.
+                Err(_) => limit.max_bytes.saturating_mul(2),
+            };
+            if let (u64::MAX, Err(error)) = (limit.fallback.swap(fallback, Relaxed), outcome) {
+                tracing::warn!(%error, "cannot trim the history by namespace; its oldest records may be removed instead");
+            }
+        });
+        if let Err(error) = task.await {
+            tracing::debug!(%error, "the check of the history's size was interrupted");
+        }
+    }
+
+    async fn trim(&self) -> Result<(), TrimError> {
+        let counters = self.store.get(&RowKey::ConfigCounters).await?;
+        let is_over =
+            matches!(counters, Some(Row::ConfigCounters(counters)) if counters.past_bytes > self.max_bytes);
+        if is_over || self.fallback_bytes() < u64::MAX {
+            // An empty trim finds out whether trims work, without the scans.
+            self.store.propose(Command::TrimHistory(Vec::new())).await?;
+        }
+        if !is_over {
+            return Ok(());
+        }
+        let (mut usage, mut from) = (HistoryUsage::default(), 0);
+        while let Some(page) = self.next_page(&mut from).await? {
+            page.iter().for_each(|(_, key, bytes)| usage.add(key, *bytes));
+        }
+        let (mut plan, mut from) = (usage.plan(self.max_bytes - self.max_bytes / FREED_FRACTION), 0);
+        while !plan.is_done()
+            && let Some(page) = self.next_page(&mut from).await?
+        {
+            let taken = page.into_iter().filter(|(_, key, bytes)| plan.takes(key, *bytes));
+            let trims: Vec<_> = taken.map(|(through, key, _)| HistoryTrim { key, through }).collect();
+            for batch in trims.chunks(HistoryTrim::MAX_RECORDS) {
+                self.store.propose(Command::TrimHistory(batch.to_vec())).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn next_page(&self, from: &mut u64) -> Result<Option<Vec<(u64, ConfigKey, u64)>>, GetError> {
+        let page = self.store.history_sizes(*from, SCAN_PAGE).await?;
+        let Some((last, ..)) = page.last() else { return Ok(None) };
+        *from = last + 1;
+        Ok(Some(page))
+    }
+}

@@ -1,0 +1,50 @@
+//! Limits how many expensive requests run at a time, in total and for each caller, so that no caller can hold all slots.
+
+use super::Call;
+use muster_protocols::http::ApiError;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+pub(super) struct Slots {
+    total: Arc<Semaphore>,
+    per_caller: usize,
+    /// The callers that hold a slot or wait for one.
+    callers: Mutex<HashMap<String, Weak<Semaphore>>>,
+}
+
+/// Frees its slot when dropped.
+pub(super) struct Slot {
+    _own: OwnedSemaphorePermit,
+    _shared: OwnedSemaphorePermit,
+}
+
+impl Slots {
+    pub(super) fn new(total: usize, per_caller: usize) -> Self {
+        Self { total: Arc::new(Semaphore::new(total)), per_caller, callers: Mutex::default() }
+    }
+
+    pub(super) fn try_acquire(&self, call: &Call<'_>) -> Option<Slot> {
+        let own = self.of_caller(call).try_acquire_owned().ok()?;
+        Some(Slot { _own: own, _shared: Arc::clone(&self.total).try_acquire_owned().ok()? })
+    }
+
+    /// Waits behind the caller's own requests first, so that those never queue ahead of another caller's.
+    pub(super) async fn acquire(&self, call: &Call<'_>) -> Result<Slot, ApiError> {
+        let closed = |error| ApiError::fault(&error);
+        let own = self.of_caller(call).acquire_owned().await.map_err(closed)?;
+        Ok(Slot { _own: own, _shared: Arc::clone(&self.total).acquire_owned().await.map_err(closed)? })
+    }
+
+    /// A caller is a user or a key, or an address if there is no login.
+    fn of_caller(&self, call: &Call<'_>) -> Arc<Semaphore> {
+        let caller = call.who.name().map_or_else(|| call.client(), str::to_owned);
+        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        callers.get(&caller).and_then(Weak::upgrade).unwrap_or_else(|| {
+            callers.retain(|_, slots| slots.strong_count() > 0);
+            let slots = Arc::new(Semaphore::new(self.per_caller));
+            callers.insert(caller, Arc::downgrade(&slots));
+            slots
+        })
+    }
+}
