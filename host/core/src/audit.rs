@@ -74,7 +74,8 @@ const fn is_none(count: &u32) -> bool {
     *count == 0
 }
 
-/// Which entries there are: from `first` up to the one before `next`.
+/// Which entries there are: from `first` up to the one before `next`. Once the log has been trimmed, its numbers have gaps, and
+/// `next - first` is the number of entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ends {
     /// the oldest
@@ -84,7 +85,7 @@ pub struct Ends {
 }
 
 /// Which record. What checks find has one of its own: an instance that comes and goes would otherwise push out what people did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Book {
     /// what people and plugins changed
     Changes,

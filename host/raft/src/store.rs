@@ -3,6 +3,7 @@
 mod abandoned_uploads;
 mod admission;
 pub(crate) mod audit;
+mod audit_budget;
 mod cleanup;
 mod corruption;
 mod execute;
@@ -157,6 +158,7 @@ impl Store {
                 tokio::spawn(supervisor::keep(Arc::downgrade(&store.0))),
                 tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
+                tokio::spawn(audit_budget::run(Arc::downgrade(&store.0))),
             ];
             *store.keepers() = keepers;
             Ok((store, rows))

@@ -63,7 +63,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Access" | "Recorded") => 3,
         Some("Turned" | "SetLabels" | "SetQuota") => 4,
         Some("AppendPast") => 5,
-        Some("Upload" | "ChunkedConfig" | "TrimHistory") => 6,
+        Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
         _ => 0,
     }
 }
@@ -144,7 +144,7 @@ mod tests {
     use muster_core::audit::{By, Entry};
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
-    use muster_core::persist::Recorded;
+    use muster_core::persist::{AuditTrim, Recorded};
 
     fn entry() -> Entry {
         Entry { at: Millis(1), by: By::default(), note: "".into(), altered: Vec::new(), more: 0 }
@@ -182,6 +182,8 @@ mod tests {
         let upload = Command::Upload(muster_core::persist::UploadAct::Abort { id: 1 });
         let wrapped = Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(upload.clone()) }));
         assert_eq!(EncodedCommand::new(&wrapped).unwrap().level(), 6, "a record does not hide its command");
+        let trim = AuditTrim { book: muster_core::audit::Book::Changes, numbers: vec![1], first: 1 };
+        assert_eq!(EncodedCommand::new(&Command::TrimAudit(trim)).unwrap().level(), 6);
         for command in [
             register(1.0),
             namespace,

@@ -29,14 +29,15 @@ pub struct Recorded {
     pub command: Option<Command>,
 }
 
-const fn entry_of(book: Book, number: u64) -> RowKey {
+pub(super) const fn entry_of(book: Book, number: u64) -> RowKey {
     match book {
         Book::Changes => RowKey::Audit(number),
         Book::Health => RowKey::Turn(number),
     }
 }
 
-const fn ends_of(book: Book) -> RowKey {
+/// Returns the key of the row that holds the [`Ends`] of `book`.
+pub const fn ends_of(book: Book) -> RowKey {
     match book {
         Book::Changes => RowKey::AuditEnds,
         Book::Health => RowKey::TurnEnds,

@@ -8,6 +8,7 @@
 
 mod access;
 mod audit;
+mod audit_trim;
 mod config;
 mod memory;
 mod naming;
@@ -16,7 +17,8 @@ mod past;
 mod pieces;
 mod upload;
 
-pub use audit::{Recorded, describe};
+pub use audit::{Recorded, describe, ends_of};
+pub use audit_trim::{AuditTrim, AuditUsage};
 pub use memory::MemoryRows;
 pub use upload::{CHUNK_PAGE, Chunks, MAX_INLINE, Upload, UploadAct, split};
 
@@ -346,13 +348,15 @@ pub enum Command {
     ChunkedConfig(Box<Edit>),
     /// Removes the oldest history records of some configurations.
     TrimHistory(Vec<HistoryTrim>),
+    /// Removes entries of the heaviest users from an audit log.
+    TrimAudit(AuditTrim),
 }
 
 impl Command {
     /// Which release has to be there to apply it: the level of every earlier one is 0.
     pub const fn level(&self) -> u32 {
         match self {
-            Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) => 6,
+            Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
             Self::AppendPast => 5,
             Self::Turned(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
             Self::Access(_) | Self::Recorded(_) => 3,
@@ -503,6 +507,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>
             }
         }
         Command::TrimHistory(trims) => past::trim(rows, trims)?,
+        Command::TrimAudit(trim) => trim.changes(rows)?,
         Command::AppendPast => past::append(rows)?,
         Command::Access(act) => return access::run(rows, act),
         Command::Recorded(recorded) => return audit::run(rows, recorded, Book::Changes),

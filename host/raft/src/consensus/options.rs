@@ -31,6 +31,8 @@ pub struct RaftOptions {
     pub grace: Duration,
     /// How long an upload may make no progress before its chunks are removed; up to twice as long passes. Default: 60 s.
     pub upload_timeout: Duration,
+    /// Entries of an audit log above which the leader removes a tenth, those of the heaviest users first.
+    pub audit_entries: u64,
     /// Whether an empty file starts a cluster of one with this node as its voter. A node that joins an
     /// existing cluster must not. Default: true.
     pub bootstrap: bool,
@@ -47,6 +49,7 @@ impl Default for RaftOptions {
             propose_timeout: Duration::from_secs(10),
             grace: Duration::from_secs(10),
             upload_timeout: Duration::from_secs(60),
+            audit_entries: 45_000,
             bootstrap: true,
         }
     }

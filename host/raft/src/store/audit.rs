@@ -90,6 +90,7 @@ impl Store {
             Command::Piece { .. }
                 | Command::Upload(_)
                 | Command::AppendPast
+                | Command::TrimAudit(_)
                 | Command::Recorded(_)
                 | Command::Turned(_)
         ) {

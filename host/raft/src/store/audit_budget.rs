@@ -1,0 +1,57 @@
+//! Trims the audit logs on the leader, so that one user's changes do not evict those of the others.
+//!
+//! While a voter runs a release that cannot apply a trim, the oldest entries are evicted instead.
+
+use crate::store::{Shared, Store};
+use muster_core::audit::Book;
+use muster_core::persist::{AuditTrim, AuditUsage, Command, Row, ends_of};
+use std::error::Error;
+use std::sync::Weak;
+use std::time::Duration;
+
+/// Time between two checks of the lengths. Appending evicts the oldest entry 5,000 entries above the budget.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Pause after a trim that failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// Entries that are read at a time.
+const PAGE: usize = 1_000;
+
+/// Runs until the store is shut down.
+pub(super) async fn run(shared: Weak<Shared>) {
+    let mut pause = INTERVAL;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = INTERVAL;
+        let Some(store) = shared.upgrade().map(Store) else { return };
+        if !store.0.engine.load().metrics.borrow().state.is_leader() {
+            continue;
+        }
+        for book in [Book::Changes, Book::Health] {
+            if let Err(error) = store.trim_audit(book).await {
+                tracing::debug!(error, "failed to trim the audit log; retrying");
+                pause = RETRY_PAUSE;
+            }
+        }
+    }
+}
+
+impl Store {
+    async fn trim_audit(&self, book: Book) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let budget = self.0.parts.options.audit_entries;
+        let Some(Row::AuditEnds(ends)) = self.get(&ends_of(book)).await? else { return Ok(()) };
+        if ends.next - ends.first <= budget {
+            return Ok(());
+        }
+        let level = Command::TrimAudit(AuditTrim { book, numbers: Vec::new(), first: 0 }).level();
+        self.all_know(level, Duration::ZERO).await?;
+        let (mut usage, mut before) = (AuditUsage::new(book), ends.next);
+        loop {
+            let page = self.recorded_before(book, before, PAGE).await?;
+            let Some((oldest, _)) = page.last() else { break };
+            before = *oldest;
+            page.iter().for_each(|(number, entry)| usage.add_older(*number, entry));
+        }
+        self.propose(Command::TrimAudit(usage.trim_to(budget - budget / 10))).await?;
+        Ok(())
+    }
+}
