@@ -90,15 +90,16 @@ impl PluginHost {
         if options.max_in_flight == 0 || options.max_in_flight > options.pool as usize {
             return Err(HostError::Options("max_in_flight must be from 1 to the size of the pool".into()));
         }
-        let engine = engine::engine(options.pool)?;
+        let (engine, slots) = engine::engine(options.pool)?;
+        let max_in_flight = (options.max_in_flight * slots as usize).div_ceil(options.pool as usize);
         let runtime = runtime(options.guest_threads)?;
         let handle = runtime.handle().clone();
         let core = Core {
             ticker: Ticker::start(&engine)?,
             engine,
             compiling: Mutex::new(()),
-            in_flight: Semaphore::new(options.max_in_flight),
-            idle: IdleRoom::new(options.pool as usize - options.max_in_flight),
+            in_flight: Semaphore::new(max_in_flight),
+            idle: IdleRoom::new(slots as usize - max_in_flight),
             began: Instant::now(),
             granted: Operator::new(options.hosts),
             bounds: options.bounds,
@@ -112,7 +113,7 @@ impl PluginHost {
             lookups: Registry::default(),
             filters: Registry::default(),
             asked: ArcSwapOption::empty(),
-            max_in_flight: options.max_in_flight,
+            max_in_flight,
             handle,
             runtime: Some(runtime),
         });

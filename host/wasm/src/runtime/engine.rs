@@ -2,6 +2,7 @@
 //!
 //! Every setting was measured; the figures and the reasons are in `host/wasm/README.md`.
 
+use super::pool_size::{self, COMPACT_GUARD, MIN_POOL, PoolSize, ProcessLimits};
 use crate::HostError;
 use crate::policy::manifest::MAX_MEMORY;
 use std::{
@@ -28,15 +29,29 @@ const FIBER_STACK: usize = 1 << 20;
 /// Ticks without any call after which the epoch thread goes to sleep.
 const IDLE_TICKS: u32 = 100;
 
-/// Builds the engine with room for `slots` instances at once.
-pub(crate) fn engine(slots: u32) -> Result<Engine, HostError> {
-    if !(16..=MAX_POOL).contains(&slots) {
-        return Err(HostError::Options(format!("the instance pool must have 16 to {MAX_POOL} slots")));
+/// Builds the engine with room for `wanted` instances at once, or for as many as fit. Returns it with that number.
+pub(crate) fn engine(wanted: u32) -> Result<(Engine, u32), HostError> {
+    if !(MIN_POOL..=MAX_POOL).contains(&wanted) {
+        return Err(HostError::Options(format!(
+            "the instance pool must have {MIN_POOL} to {MAX_POOL} slots"
+        )));
     }
-    Engine::new(&config(slots)).map_err(|error| HostError::Engine(format!("{error:#}")))
+    let mut failure = String::new();
+    for size in pool_size::candidates(wanted, ProcessLimits::current()) {
+        match Engine::new(&config(size)) {
+            Ok(engine) => {
+                size.log_if_reduced(wanted);
+                return Ok((engine, size.slots));
+            }
+            Err(error) => failure = format!("{error:#}"),
+        }
+    }
+    Err(HostError::Engine(format!(
+        "{failure}; not even {MIN_POOL} plugin instances fit: raise the limits on address space and data (ulimit -v, ulimit -d)"
+    )))
 }
 
-fn config(slots: u32) -> Config {
+fn config(PoolSize { slots, is_compact }: PoolSize) -> Config {
     let mut config = Config::new();
     config
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool(slots)))
@@ -46,6 +61,9 @@ fn config(slots: u32) -> Config {
         .async_stack_size(FIBER_STACK)
         // it would use every core while clients are being served
         .parallel_compilation(false);
+    if is_compact {
+        config.memory_reservation(MAX_MEMORY).memory_guard_size(COMPACT_GUARD).memory_may_move(false);
+    }
     config
 }
 

@@ -9,5 +9,6 @@ pub(crate) mod inspect;
 pub(crate) mod loader;
 pub(crate) mod metrics;
 pub(crate) mod plugin;
+mod pool_size;
 pub(crate) mod registry;
 pub(crate) mod validation;
