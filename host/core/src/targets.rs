@@ -34,9 +34,14 @@ pub struct OffLimits {
 }
 
 impl Targets {
-    /// This machine and private networks: where a proxy is whose word on its clients is taken.
-    pub fn near() -> Self {
-        Self([Whom::Loopback, Whom::Private].map(|whom| TargetRule { excludes: false, whom }).to_vec())
+    /// This machine only.
+    pub fn loopback() -> Self {
+        Self(vec![TargetRule { excludes: false, whom: Whom::Loopback }])
+    }
+
+    /// The private networks of RFC 1918 and RFC 4193.
+    pub fn private() -> Self {
+        Self(vec![TargetRule { excludes: false, whom: Whom::Private }])
     }
 
     /// Those that these rules allow, in any order; none when there are none.

@@ -3,6 +3,7 @@
 
 pub mod access;
 mod around;
+mod by_address;
 pub mod grpc;
 mod held;
 pub mod http;

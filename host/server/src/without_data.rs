@@ -20,11 +20,16 @@ const ABOUT_THE_NODE: &[&str] = &[
     "GET /v1/ns/operator/metrics",
     "GET /v1/ns/operator/server/status",
     "GET /v1/ns/operator/servers",
+    "GET /v2/console/health/liveness",
+    "GET /v2/console/health/readiness",
     "GET /v3/admin/core/state",
     "GET /v3/admin/core/state/liveness",
     "GET /v3/admin/core/state/readiness",
     "GET /v3/admin/muster/access/file",
     "GET /v3/admin/muster/access/rights",
+    "GET /v3/console/health/liveness",
+    "GET /v3/console/health/readiness",
+    "GET /v3/console/server/state",
 ];
 
 /// Ephemeral instances need no quorum. A persistent one is written by the leader, and a list that may depend on durable data is

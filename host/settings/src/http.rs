@@ -23,7 +23,7 @@ pub struct Http {
     pub proxies: Targets,
     /// Largest request body.
     pub max_body: Bytes,
-    /// Connections at a time; one more waits until another ends.
+    /// Connections at a time; beyond that, the address with the most gives one up.
     pub max_connections: NonZeroUsize,
     /// Time for a client to send the head of a request.
     pub header_timeout: Duration,
@@ -40,7 +40,7 @@ impl Default for Http {
         Self {
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 8848)),
             context_path: "/nacos".into(),
-            proxies: Targets::near(),
+            proxies: Targets::loopback(),
             max_body: Bytes::mib(32),
             max_connections: NonZeroUsize::MIN.saturating_add(9_999),
             header_timeout: Duration::from_secs(10),

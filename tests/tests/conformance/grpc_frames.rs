@@ -1,8 +1,10 @@
 //! What is no proper HTTP/2 on the port for gRPC, written frame by frame: the node ends such a transport or such a
 //! stream, serves everybody else, and its memory stays where it was. Source of what is expected: RFC 9113.
 
+use muster_tests::grpc::Payload;
 use muster_tests::wait::{Clock, eventually, hold};
 use muster_tests::{Config, Node};
+use prost::Message as _;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -253,4 +255,86 @@ fn pings_whose_answers_nobody_reads_do_not_pile_up() {
     assert!(sent > 0);
     bounded(&node, before);
     serves(&node);
+}
+
+/// Returns the frames of a unary call with extra `headers`.
+fn unary(stream: u32, headers: &[u8], message: &[u8]) -> Vec<u8> {
+    [
+        frame(HEADERS, END_HEADERS, stream, &[REQUEST, headers].concat()),
+        frame(DATA, END_STREAM, stream, message),
+    ]
+    .concat()
+}
+
+fn server_check(padding: usize) -> Vec<u8> {
+    Payload::new("ServerCheckRequest", &format!("{{{}}}", " ".repeat(padding))).encode_to_vec()
+}
+
+#[test]
+fn a_client_may_reset_all_its_calls_while_the_node_stalls() {
+    let node = node();
+    let (mut raw, check) = (Raw::begun(&node), muster_tests::grpc::frame(&server_check(0)));
+    assert!(raw.send(&unary(1, b"", &check)));
+    raw.until(|kind, _, _| kind == DATA).expect("an answer");
+    let timed_out = |call: u32| {
+        [frame(HEADERS, END_HEADERS, 3 + 2 * call, REQUEST), frame(RESET, 0, 3 + 2 * call, &[0, 0, 0, 8])]
+    };
+    let calls: Vec<u8> = (0..256).flat_map(timed_out).flatten().collect();
+    node.pause_while(|| assert!(raw.send(&[calls, unary(1_001, b"", &check)].concat())));
+    let (kind, _) =
+        raw.until(|kind, _, stream| kind == GOAWAY || (kind == DATA && stream == 1_001)).expect("a frame");
+    assert_eq!(kind, DATA);
+}
+
+#[test]
+fn a_stopping_node_sends_goaway_and_answers_open_calls() {
+    let mut node = Node::with(Config::new().text("http", "shutdown-timeout", "60s"));
+    let (mut raw, check) = (Raw::begun(&node), muster_tests::grpc::frame(&server_check(0)));
+    assert!(raw.send(&[frame(HEADERS, END_HEADERS, 1, REQUEST), unary(3, b"", &check)].concat()));
+    raw.until(|kind, _, stream| kind == DATA && stream == 3).expect("an answer");
+    node.terminate();
+    let (_, goaway) = raw.until(|kind, _, _| kind == GOAWAY).expect("GOAWAY");
+    assert_eq!(goaway[4..8], [0; 4], "NO_ERROR");
+    assert!(raw.send(&frame(DATA, END_STREAM, 1, &check)));
+    raw.until(|kind, _, stream| kind == DATA && stream == 1).expect("an answer to the open call");
+    assert!(node.wait().success(), "a client that never acknowledges does not hold the node up");
+}
+
+#[test]
+fn gzip_is_accepted_up_to_the_message_limit() {
+    let node = Node::with(Config::new().text("grpc", "max-message", "1MiB"));
+    let answer = |encoding: &[u8; 4], padding| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+        encoder.write_all(&server_check(padding)).expect("compressed");
+        let mut message = muster_tests::grpc::frame(&encoder.finish().expect("compressed")).to_vec();
+        message[0] = 1;
+        muster_tests::grpc::wait(async {
+            let socket = tokio::net::TcpStream::connect(node.grpc()).await.expect("the node listens");
+            let (mut sender, connection) = h2::client::handshake(socket).await.expect("HTTP/2");
+            muster_tests::grpc::runtime().spawn(connection);
+            let request = http::Request::post("http://localhost/Request/request")
+                .header("grpc-encoding", &encoding[..]);
+            let (response, mut body) =
+                sender.send_request(request.body(()).expect("a request"), false).expect("sent");
+            body.send_data(message.into(), true).expect("sent");
+            response.await.expect("a response").into_parts().0.headers
+        })
+    };
+    assert_eq!(answer(b"gzip", 500 << 10).get("grpc-status"), None, "an error would have no message");
+    assert_eq!(answer(b"gzip", 2 << 20)["grpc-status"], "8");
+    let refused = answer(b"zstd", 0);
+    assert!(
+        refused["grpc-status"] == "12" && refused["grpc-accept-encoding"] == "gzip,identity",
+        "{refused:?}"
+    );
+}
+
+#[test]
+fn the_headers_of_a_payload_are_bounded() {
+    let client = crate::common::client();
+    let ask = |bytes| {
+        let payload = Payload::new("HealthCheckRequest", "{}").header("app", &"x".repeat(bytes));
+        client.raw("/Request/request", &payload.encode_to_vec()).map(drop).map_err(|refused| refused.status)
+    };
+    assert_eq!((ask(1 << 20), ask(60 << 10)), (Err(Some(8)), Ok(())));
 }

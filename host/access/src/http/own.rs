@@ -39,7 +39,7 @@ pub(super) fn routes(table: &mut Routes<'_, Access>) {
 
 /// Where the files are that commands on this machine use. Only the user of the node can read them, so that their names may be known.
 fn file(call: &Call<'_>) -> Outcome {
-    if !call.peer.ip().to_canonical().is_loopback() {
+    if !call.is_local() {
         let text = "this is for commands on the machine of the node";
         return Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text));
     }

@@ -2,15 +2,15 @@
 
 use super::Options;
 use super::connection::Connection;
+use crate::by_address::{ByAddress, Ticket};
 use arcstr::ArcStr;
 use dashmap::DashMap;
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     by_id: DashMap<ArcStr, Arc<Connection>>,
-    by_ip: DashMap<IpAddr, usize>,
+    by_ip: Mutex<ByAddress<Arc<Connection>>>,
 }
 
 impl Connections {
@@ -22,28 +22,33 @@ impl Connections {
         self.by_id.get(id).map(|entry| entry.value().clone())
     }
 
-    /// Takes a connection in, unless that is one too many.
-    pub(super) fn add(&self, connection: &Arc<Connection>, options: &Options) -> bool {
-        if self.by_id.len() >= options.connections || !self.count(connection, options) {
-            return false;
+    /// Admits a connection, unless it exceeds a limit. If the node is full, the address with the most connections gives up its
+    /// newest one, so that established clients keep their instances.
+    pub(super) fn add(&self, connection: &Arc<Connection>, options: &Options) -> Option<Ticket> {
+        let (mut by_ip, address) = (self.by_ip(), connection.remote.ip());
+        if by_ip.count(address) >= options.connections_per_client {
+            return None;
+        }
+        if by_ip.len() >= options.connections {
+            let (newest, _) = by_ip.heaviest().next_back().filter(|_| by_ip.is_below_share(address))?;
+            let evicted = by_ip.remove(newest)?;
+            tracing::warn!(
+                connection = &*evicted.id,
+                "grpc.max-connections is reached; closing a connection of the address that has the most"
+            );
+            evicted.close.cancel();
         }
         self.by_id.insert(connection.id.clone(), connection.clone());
-        true
+        Some(by_ip.insert(address, connection.clone()))
     }
 
-    fn count(&self, connection: &Connection, options: &Options) -> bool {
-        let mut of_client = self.by_ip.entry(connection.remote.ip().to_canonical()).or_default();
-        let room = *of_client < options.connections_per_client;
-        *of_client += usize::from(room);
-        room
-    }
-
-    pub(super) fn remove(&self, connection: &Connection) {
+    pub(super) fn remove(&self, connection: &Connection, ticket: Ticket) {
         self.by_id.remove(&connection.id);
-        self.by_ip.remove_if_mut(&connection.remote.ip().to_canonical(), |_, count| {
-            *count = count.saturating_sub(1);
-            *count == 0
-        });
+        self.by_ip().remove(ticket);
+    }
+
+    fn by_ip(&self) -> MutexGuard<'_, ByAddress<Arc<Connection>>> {
+        self.by_ip.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Connection>> {
@@ -66,13 +71,16 @@ mod tests {
         let options = Options { connections: 3, connections_per_client: 2, ..Options::default() };
         let all = Connections::default();
         let [a, b, c, d] = ["10.0.0.1:1", "[::ffff:10.0.0.1]:2", "10.0.0.1:3", "10.0.0.2:1"].map(connection);
-        assert!(all.add(&a, &options) && all.add(&b, &options));
-        assert!(!all.add(&c, &options), "a third of one address");
-        assert!(all.add(&d, &options));
-        assert!(!all.add(&connection("10.0.0.3:1"), &options), "a fourth of the node");
-        all.remove(&a);
-        assert!(all.add(&c, &options));
-        [b, c, d].iter().for_each(|connection| all.remove(connection));
-        assert!(all.len() == 0 && all.by_ip.is_empty());
+        let [ticket_a, ticket_b] = [&a, &b].map(|connection| all.add(connection, &options).unwrap());
+        assert_eq!(all.add(&c, &options), None, "a third of one address");
+        let ticket_d = all.add(&d, &options).unwrap();
+        assert_eq!(all.add(&connection("10.0.0.2:2"), &options), None, "a fourth of the node");
+        let e = connection("10.0.0.3:1");
+        let ticket_e = all.add(&e, &options).unwrap();
+        assert_eq!([&a, &b, &d].map(|connection| connection.close.is_cancelled()), [false, true, false]);
+        for (connection, ticket) in [(a, ticket_a), (b, ticket_b), (d, ticket_d), (e, ticket_e)] {
+            all.remove(&connection, ticket);
+        }
+        assert_eq!((all.len(), all.by_ip().len()), (0, 0));
     }
 }

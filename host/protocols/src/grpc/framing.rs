@@ -3,21 +3,26 @@
 //! connection that is silent has no buffers. Source: gRPC over HTTP/2, `PROTOCOL-HTTP2.md`.
 
 use super::answer::Answer;
+use super::compression::{self, Encoding};
 use super::payload::Payload;
+use crate::held::Share;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::SendStream;
 use h2::server::SendResponse;
 use http::header::{CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::Body as HttpBody;
-use prost::Message;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost::{DecodeError, Message};
 use std::pin::Pin;
 use tonic::Status;
 
 /// What goes before a message: a flag and a length.
 const PREFIX: usize = 5;
-/// Header of both sides that names a compression.
-const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+/// Maximum encoded size of the metadata of a payload (type, headers and client address), in bytes.
+const MAX_METADATA_BYTES: usize = 64 << 10;
+/// Field number of the metadata in a payload.
+const METADATA_FIELD: u32 = 2;
 /// Trailer that ends a reply.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
@@ -28,7 +33,9 @@ pub(super) struct Up<B> {
     /// the beginning of a message that is not complete
     partial: BytesMut,
     limit: usize,
-    compressed: bool,
+    encoding: Encoding,
+    /// Accounts for decompressed bytes.
+    share: Share,
 }
 
 impl<B: HttpBody<Data = Bytes> + Unpin> Up<B>
@@ -36,26 +43,24 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     /// Of a request whose messages have at most `limit` bytes.
-    pub(super) fn new(request: http::Request<B>, limit: usize) -> Self {
-        let encoding = request.headers().get(ENCODING);
-        let compressed = encoding.is_some_and(|encoding| encoding != "identity");
-        Self { body: request.into_body(), partial: BytesMut::new(), limit, compressed }
+    pub(super) fn new(request: http::Request<B>, limit: usize, share: Share) -> Self {
+        let encoding = Encoding::of(request.headers());
+        Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, share }
     }
 
-    /// The next message; none when there is no other. May be cancelled.
+    /// The next message; none when there is no other. Cancelling it may lose a compressed message.
     ///
     /// # Errors
-    /// What the client is told: its message is too long, compressed, cut off, or no payload.
+    /// What the client is told: its message is too long, wrongly compressed, cut off, or no payload.
     pub(super) async fn next(&mut self) -> Result<Option<Payload>, Status> {
         loop {
             let mut partial = std::mem::take(&mut self.partial);
             if let Some(length) = self.length(&partial)?
                 && partial.len() >= PREFIX + length
             {
-                partial.advance(PREFIX);
-                let message = partial.split_to(length).freeze();
+                let message = partial.split_to(PREFIX + length).freeze();
                 self.partial = partial;
-                return decoded(message).map(Some);
+                return self.unpack(message).await.map(Some);
             }
             self.partial = partial;
             let Some(data) = self.data().await? else {
@@ -67,7 +72,7 @@ where
                 && let Some(length) = self.length(&data)?
                 && data.len() == PREFIX + length
             {
-                return decoded(data.slice(PREFIX..)).map(Some);
+                return self.unpack(data).await.map(Some);
             }
             self.partial.extend_from_slice(&data);
         }
@@ -86,14 +91,23 @@ where
         Ok(message)
     }
 
+    /// Decodes a complete message with its prefix.
+    async fn unpack(&mut self, mut message: Bytes) -> Result<Payload, Status> {
+        let is_compressed = message.first() == Some(&1);
+        message.advance(PREFIX);
+        if is_compressed {
+            // Boxed, so that an idle stream keeps no room for the decoder.
+            message = Box::pin(compression::gunzip(&message, self.limit, &self.share)).await?;
+        }
+        decoded(message)
+    }
+
     /// The length of the message that begins here; none while that is not known.
     fn length(&self, start: &[u8]) -> Result<Option<usize>, Status> {
         let Some([flag, length @ ..]) = start.first_chunk::<PREFIX>() else { return Ok(None) };
-        match flag {
-            0 => {}
-            1 if self.compressed => {
-                return Err(Status::unimplemented("messages are not compressed here"));
-            }
+        match (flag, self.encoding) {
+            (0, _) | (1, Encoding::Gzip) => {}
+            (1, Encoding::Unsupported) => return Err(compression::unsupported()),
             _ => {
                 return Err(Status::internal(format!("the flag of a message is {flag} without an encoding")));
             }
@@ -124,7 +138,27 @@ where
 }
 
 fn decoded(message: Bytes) -> Result<Payload, Status> {
-    <Payload as Message>::decode(message).map_err(|error| Status::internal(format!("no payload: {error}")))
+    let invalid = |error| Status::internal(format!("no payload: {error}"));
+    // Checked before decoding: a map of small headers takes many times its encoded size.
+    if message.len() > MAX_METADATA_BYTES && metadata_bytes(&message).map_err(invalid)? > MAX_METADATA_BYTES {
+        let text = format!("the headers of a request may have at most {MAX_METADATA_BYTES} bytes");
+        return Err(Status::resource_exhausted(text));
+    }
+    <Payload as Message>::decode(message).map_err(invalid)
+}
+
+/// Returns the encoded size of a payload's metadata. Protobuf merges repeated occurrences of the field, so all of them count.
+fn metadata_bytes(mut message: &[u8]) -> Result<usize, DecodeError> {
+    let mut total = 0;
+    while !message.is_empty() {
+        let before = message.len();
+        let (field, wire_type) = decode_key(&mut message)?;
+        skip_field(wire_type, field, &mut message, DecodeContext::default())?;
+        if field == METADATA_FIELD {
+            total += before - message.len();
+        }
+    }
+    Ok(total)
 }
 
 /// Sends what goes before the messages of a reply.
@@ -171,9 +205,9 @@ mod tests {
             pieces.iter().map(|piece| Ok(Frame::data(Bytes::copy_from_slice(piece)))).collect();
         let mut request = http::Request::new(StreamBody::new(futures_util::stream::iter(frames)));
         if let Some(encoding) = encoding {
-            request.headers_mut().insert(ENCODING, encoding.parse().unwrap());
+            request.headers_mut().insert("grpc-encoding", encoding.parse().unwrap());
         }
-        Up::new(request, 100)
+        Up::new(request, 100, Share::of(&std::sync::Arc::new(crate::held::Held::up_to(100))))
     }
 
     async fn code(pieces: &[&[u8]], encoding: Option<&str>) -> Code {
@@ -202,12 +236,26 @@ mod tests {
         assert_eq!(code(&[b"\0\0\0\0\x65"], None).await, Code::ResourceExhausted);
         assert_eq!(code(&[b"\0\xff\xff\xff\xff"], None).await, Code::ResourceExhausted);
         assert_eq!(code(&[b"\x01\0\0\0\0"], None).await, Code::Internal);
-        assert_eq!(code(&[b"\x01\0\0\0\0"], Some("gzip")).await, Code::Unimplemented);
+        assert_eq!(code(&[b"\x01\0\0\0\0"], Some("snappy")).await, Code::Unimplemented);
         assert_eq!(code(&[b"\x02\0\0\0\0"], Some("identity")).await, Code::Internal);
         assert_eq!(code(&[b"\0\0"], None).await, Code::Internal);
         assert_eq!(code(&[b"\0\0\0\0\x04", b"ab"], None).await, Code::Internal);
         assert_eq!(code(&[b"\0\0\0\0\x02\xff\xff"], None).await, Code::Internal);
         assert!(up(&[], None).next().await.unwrap().is_none());
+    }
+
+    #[test]
+    fn headers_are_bounded_however_they_are_split() {
+        let with_header = |bytes: usize| {
+            let mut payload = Payload::new("A", vec![b' '; MAX_METADATA_BYTES]);
+            payload.metadata.as_mut().unwrap().headers.insert("app".into(), "x".repeat(bytes));
+            payload.encode_to_vec()
+        };
+        let half = with_header(MAX_METADATA_BYTES / 2);
+        for too_large in [with_header(MAX_METADATA_BYTES), half.repeat(2)] {
+            assert_eq!(decoded(too_large.into()).unwrap_err().code(), Code::ResourceExhausted);
+        }
+        assert_eq!(decoded(half.into()).unwrap().kind(), "A");
     }
 
     #[tokio::test]

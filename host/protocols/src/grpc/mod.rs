@@ -5,6 +5,7 @@
 //! connections that come and go is a [`Module`].
 
 mod answer;
+mod compression;
 mod connection;
 mod connections;
 mod corked;
@@ -45,12 +46,13 @@ use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::net::TcpListener;
 
 /// Settings of the front end.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// connections at a time; one more is closed at once
+    /// connections at a time; beyond that, the address with the most gives one up
     pub connections: usize,
     /// connections of one client address at a time
     pub connections_per_client: usize,
@@ -58,6 +60,8 @@ pub struct Options {
     pub message: usize,
     /// bytes of requests that may be held at a time
     pub held: usize,
+    /// Time for open calls to finish after a stop.
+    pub grace: Duration,
     /// what this node can do that clients ask for. Source: Nacos `AbilityKey`
     pub abilities: &'static [&'static str],
 }
@@ -69,6 +73,7 @@ impl Default for Options {
             connections_per_client: 10_000,
             message: 16 << 20,
             held: 256 << 20,
+            grace: Duration::from_secs(10),
             abilities: &[],
         }
     }

@@ -5,6 +5,7 @@ use super::connection::{Connection, Source};
 use super::payload::Payload;
 use super::requests;
 use super::stream::framed;
+use crate::by_address::Ticket;
 use prost::{DecodeError, Message};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use std::task::Waker;
 pub struct Offline {
     server: Arc<Server>,
     connection: Arc<Connection>,
+    ticket: Ticket,
 }
 
 impl std::fmt::Debug for Offline {
@@ -24,7 +26,7 @@ impl std::fmt::Debug for Offline {
 
 impl Drop for Offline {
     fn drop(&mut self) {
-        self.server.connections.remove(&self.connection);
+        self.server.connections.remove(&self.connection, self.ticket);
     }
 }
 
@@ -32,7 +34,7 @@ impl Offline {
     /// A connection that comes from `remote`; none when a limit forbids it.
     pub fn new(server: Arc<Server>, remote: SocketAddr) -> Option<Self> {
         let connection = Arc::new(Connection::new(server.clock.now(), remote, Source::Sdk));
-        server.connections.add(&connection, &server.options).then(|| Self { server, connection })
+        server.connections.add(&connection, &server.options).map(|ticket| Self { server, connection, ticket })
     }
 
     /// Answers a unary request.

@@ -4,6 +4,7 @@ use super::Server;
 use super::connection::{Connection, Source};
 use super::counters::one_more;
 use super::transport::Transport;
+use crate::by_address::Ticket;
 use crate::tls::Opened;
 use futures_util::FutureExt;
 use muster_base::tasks::{TaskResult, Tasks};
@@ -46,39 +47,49 @@ impl Server {
 
     fn begin(self: &Arc<Self>, stream: TcpStream, remote: SocketAddr, source: Source, tasks: &Tasks) {
         let connection = Arc::new(Connection::new(self.clock.now(), remote, source));
-        if !self.connections.add(&connection, &self.options) {
+        let Some(ticket) = self.connections.add(&connection, &self.options) else {
             one_more(&self.counts.refused);
             tracing::warn!(%remote, "too many gRPC connections: one was closed");
             return;
-        }
+        };
         let server = self.clone();
         let streams = tasks.clone();
         tasks.spawn("grpc-connection", |stop| async move {
             tokio::select! {
-                () = server.transport(stream, &connection, &streams) => {}
-                _ = stop.run_until_cancelled(connection.close.cancelled()) => {}
+                () = server.transport(stream, &connection, &streams, &stop) => {}
+                () = closed_before_stop(&connection, &stop) => {}
             }
-            server.end(&connection, &stop).await;
+            server.end(&connection, ticket, &stop).await;
             Ok(())
         });
     }
 
-    /// Serves one transport until the client ends it.
-    async fn transport(self: &Arc<Self>, stream: TcpStream, connection: &Arc<Connection>, tasks: &Tasks) {
+    /// Serves one transport until the client ends it, or until it is drained after `stop`.
+    async fn transport(
+        self: &Arc<Self>,
+        stream: TcpStream,
+        connection: &Arc<Connection>,
+        tasks: &Tasks,
+        stop: &CancellationToken,
+    ) {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "no TCP_NODELAY");
         }
         // Each way is boxed: a future has room for the largest one that it might take, for as long as the connection lives.
         let opened = match self.tls.get() {
             None => Ok(Ok(Opened::Plain(stream))),
-            Some(tls) => Box::pin(tokio::time::timeout(HANDSHAKE, tls.open(stream))).await,
+            Some(tls) => {
+                let opening = stop.run_until_cancelled(tokio::time::timeout(HANDSHAKE, tls.open(stream)));
+                let Some(opened) = Box::pin(opening).await else { return };
+                opened
+            }
         };
         let transport = Transport::new(self, connection, tasks);
         let serving = match opened.unwrap_or_else(|late| Err(late.into())) {
-            Ok(Opened::Plain(stream)) => transport.serve(stream).boxed(),
+            Ok(Opened::Plain(stream)) => transport.serve(stream, stop).boxed(),
             Ok(Opened::Encrypted(stream)) => {
                 connection.tls.store(true, Ordering::Relaxed);
-                transport.serve(stream).boxed()
+                transport.serve(stream, stop).boxed()
             }
             Err(error) => {
                 one_more(&self.counts.handshakes_failed);
@@ -91,14 +102,22 @@ impl Server {
     }
 
     /// A transport has ended: its client goes at once.
-    async fn end(&self, connection: &Arc<Connection>, stop: &CancellationToken) {
+    async fn end(&self, connection: &Arc<Connection>, ticket: Ticket, stop: &CancellationToken) {
         connection.close.cancel();
         connection.shut();
-        self.connections.remove(connection);
+        self.connections.remove(connection, ticket);
         if connection.session.is_reconnecting() {
             // The instances stay listed until the SDK has registered them on its new connection.
             stop.run_until_cancelled(tokio::time::sleep(RECONNECT_GRACE)).await;
         }
         self.goes(connection, stop.is_cancelled()).await;
+    }
+}
+
+/// Completes when the connection is to be closed. Once the node is stopping, its open calls may finish instead.
+async fn closed_before_stop(connection: &Connection, stop: &CancellationToken) {
+    connection.close.cancelled().await;
+    if stop.is_cancelled() {
+        std::future::pending().await
     }
 }

@@ -20,10 +20,13 @@ use http::Request;
 use muster_base::tasks::{TaskError, Tasks};
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// Method of unary requests. Source: Nacos `nacos_grpc_service.proto`.
@@ -40,6 +43,16 @@ const HEADERS: u32 = 16 << 10;
 const REQUEST: Duration = Duration::from_secs(60);
 /// Bytes of one stream that wait to be written, beyond the message that is being written.
 const SEND_BUFFER: usize = 64 << 10;
+/// Time that a stopping node gives a client without open calls to read the last responses and acknowledge `GOAWAY`.
+const LINGER: Duration = Duration::from_secs(1);
+
+type Http2<I> = h2::server::Connection<I, Bytes>;
+
+/// The kind of a call that has finished.
+enum Finished {
+    Unary,
+    Stream,
+}
 
 /// What is under way on one connection.
 pub(super) struct Transport<'a> {
@@ -47,52 +60,99 @@ pub(super) struct Transport<'a> {
     connection: &'a Arc<Connection>,
     tasks: &'a Tasks,
     /// those that wait for something, and the reader of the stream; no more than [`STREAMS`], since each ends with its stream
-    calls: FuturesUnordered<BoxFuture<'a, ()>>,
+    calls: FuturesUnordered<BoxFuture<'a, Finished>>,
+    /// Number of unary calls among `calls`.
+    unary_calls: usize,
     down: Option<Down>,
 }
 
 impl<'a> Transport<'a> {
     pub(super) fn new(server: &'a Arc<Server>, connection: &'a Arc<Connection>, tasks: &'a Tasks) -> Self {
-        Self { server, connection, tasks, calls: FuturesUnordered::new(), down: None }
+        Self { server, connection, tasks, calls: FuturesUnordered::new(), unary_calls: 0, down: None }
     }
 
-    /// Serves until the client ends it.
+    /// Serves until the client ends it, or until it is drained after `stop`.
     ///
     /// # Errors
     /// The socket broke, or the client the protocol.
     pub(super) async fn serve(
         mut self,
         socket: impl AsyncRead + AsyncWrite + Unpin,
+        stop: &CancellationToken,
     ) -> Result<(), TaskError> {
         let socket = Corked::new(socket);
         // Boxed: a future keeps room for all that it ever held.
         let mut handshake = Box::new(builder().handshake(&socket));
-        let mut http2 = socket.drive(move |context| handshake.poll_unpin(context)).await??;
-        let serving = socket.drive(|context| {
-            // The library wakes whoever polled it last when it is given something to send. That would be this task, for a turn in
-            // which nothing is left to do: so it is told whom to wake only after the answers that are ready now.
-            // A push does not wait for that: its idle turn comes when all other subscribers have theirs.
-            let mut accepted = if self.connection.has_news() {
-                Poll::Pending
-            } else {
-                http2.poll_accept(&mut Context::from_waker(Waker::noop()))?
-            };
-            loop {
-                if accepted.is_pending() {
-                    self.advance(context);
-                    accepted = http2.poll_accept(context)?;
-                }
-                match ready!(std::mem::replace(&mut accepted, Poll::Pending)) {
-                    Some((request, respond)) => self.route(request, respond, context),
-                    None => return Poll::Ready(Ok(())),
-                }
+        let handshake = socket.drive(move |context| handshake.poll_unpin(context));
+        let Some(http2) = stop.run_until_cancelled(handshake).await else { return Ok(()) };
+        let mut http2 = http2??;
+        tokio::select! {
+            biased;
+            served = socket.drive(|context| self.poll_serve(&mut http2, context)) => return served?,
+            () = stop.cancelled() => {}
+        }
+        Box::pin(tokio::time::timeout(self.server.options.grace, self.drain(&socket, &mut http2))).await?
+    }
+
+    /// Sends `GOAWAY`, answers the calls that were accepted, and then ends the stream, which makes SDKs reconnect.
+    async fn drain<I: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        socket: &Corked<I>,
+        http2: &mut Http2<&Corked<I>>,
+    ) -> Result<(), TaskError> {
+        http2.graceful_shutdown();
+        let (mut linger, mut was_busy) = (pin!(tokio::time::sleep(LINGER)), true);
+        let draining = socket.drive(|context| {
+            if self.poll_serve(http2, context)?.is_ready() {
+                return Poll::Ready(Ok(()));
             }
+            if self.unary_calls > 0 {
+                was_busy = true;
+                return Poll::Pending;
+            }
+            if std::mem::take(&mut was_busy) {
+                self.calls.clear();
+                self.connection.shut();
+                linger.as_mut().reset(Instant::now() + LINGER);
+                context.waker().wake_by_ref();
+            }
+            linger.as_mut().poll(context).map(Ok)
         });
-        serving.await?
+        draining.await?
+    }
+
+    /// Accepts and advances calls. Ready when the connection has ended.
+    fn poll_serve<I: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        http2: &mut Http2<I>,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<(), TaskError>> {
+        // The library wakes whoever polled it last when it is given something to send. That would be this task, for a turn in
+        // which nothing is left to do: so it is told whom to wake only after the answers that are ready now.
+        // A push does not wait for that: its idle turn comes when all other subscribers have theirs.
+        let mut accepted = if self.connection.has_news() {
+            Poll::Pending
+        } else {
+            http2.poll_accept(&mut Context::from_waker(Waker::noop()))?
+        };
+        loop {
+            if accepted.is_pending() {
+                self.advance(context);
+                accepted = http2.poll_accept(context)?;
+            }
+            match ready!(std::mem::replace(&mut accepted, Poll::Pending)) {
+                Some((request, respond)) => self.route(request, respond, context),
+                None => return Poll::Ready(Ok(())),
+            }
+        }
     }
 
     fn advance(&mut self, context: &mut Context<'_>) {
-        while !self.calls.is_empty() && self.calls.poll_next_unpin(context).is_ready() {}
+        while !self.calls.is_empty()
+            && let Poll::Ready(finished) = self.calls.poll_next_unpin(context)
+        {
+            self.unary_calls -= usize::from(matches!(finished, Some(Finished::Unary)));
+        }
         self.down.take_if(|down| down.poll_send(self.connection, &self.server.clock, context).is_ready());
     }
 
@@ -103,14 +163,17 @@ impl<'a> Transport<'a> {
         context: &mut Context<'_>,
     ) {
         let (share, limit) = (Share::of(&self.server.held), self.server.options.message);
-        let up = |request: Request<_>| Up::new(request.map(|body| Metered::new(body, share.clone())), limit);
+        let up = |request: Request<_>| {
+            Up::new(request.map(|body| Metered::new(body, share.clone())), limit, share.clone())
+        };
         let refusal = match request.uri().path() {
             UNARY => {
                 // A panic is in the log, and resets the stream of this call alone.
                 let call = AssertUnwindSafe(call(self.server, self.connection, up(request), respond));
-                let mut call = call.catch_unwind().map(drop).boxed();
+                let mut call = call.catch_unwind().map(|_| Finished::Unary).boxed();
                 if call.poll_unpin(context).is_pending() {
                     self.calls.push(call);
+                    self.unary_calls += 1;
                 }
                 return;
             }
@@ -127,7 +190,7 @@ impl<'a> Transport<'a> {
     fn read(&self, up: Up<Metered>, share: Share) {
         let Self { server, connection, tasks, .. } = *self;
         let read = server.read(connection, tasks, up, share);
-        self.calls.push(read.map(|()| connection.close.cancel()).boxed());
+        self.calls.push(read.map(|()| connection.close.cancel()).map(|()| Finished::Stream).boxed());
     }
 }
 
@@ -135,6 +198,8 @@ fn builder() -> Builder {
     let mut builder = Builder::new();
     builder.initial_window_size(WINDOW).initial_connection_window_size(WINDOW);
     builder.max_concurrent_streams(STREAMS).max_header_list_size(HEADERS).max_send_buffer_size(SEND_BUFFER);
+    // A client resets every call whose deadline passed while this node stalled.
+    builder.max_pending_accept_reset_streams(STREAMS as usize);
     builder
 }
 

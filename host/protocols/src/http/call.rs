@@ -1,5 +1,6 @@
 //! One request as a handler sees it.
 
+use super::client_address::client_address;
 use super::credentials::{Presented, is_local};
 use super::error::ApiError;
 use super::params::{Params, Spelling};
@@ -18,8 +19,6 @@ use tokio::time::Instant;
 
 // Names that are asked for with every request: as text each would be parsed every time.
 const CLIENT_VERSION: HeaderName = HeaderName::from_static("client-version");
-const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// One request, read whole.
 pub struct Asked<'a> {
@@ -146,6 +145,11 @@ impl Asked<'_> {
         client_address(&self.head.headers, self.peer.ip(), self.proxies)
     }
 
+    /// Returns whether a program on this machine sent the request itself: not a proxy, a web page or a plugin.
+    pub fn is_local(&self) -> bool {
+        is_local(self.head, self.peer)
+    }
+
     /// How this generation writes truth values.
     pub fn spelling(&self) -> Spelling {
         match self.version {
@@ -164,14 +168,4 @@ pub fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str>
 pub fn agent(headers: &HeaderMap) -> &str {
     let text = |name: HeaderName| header_text(headers, name);
     text(USER_AGENT).filter(|agent| !agent.is_empty()).or_else(|| text(CLIENT_VERSION)).unwrap_or_default()
-}
-
-/// The address of the client. What a proxy says counts where it is one of `proxies`: whoever else says something of himself is
-/// believed nothing. Source: Nacos `RequestUtil.getRemoteIp`.
-pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &Targets) -> String {
-    let header = |name: HeaderName| header_text(headers, name);
-    let said = header(FORWARDED_FOR).and_then(|list| list.split(',').next()).or_else(|| header(REAL_IP));
-    let said =
-        said.map(str::trim).filter(|said| said.parse::<IpAddr>().is_ok() && proxies.judge(peer).is_ok());
-    said.map_or_else(|| peer.to_canonical().to_string(), str::to_owned)
 }

@@ -2,9 +2,11 @@
 
 use super::bodies::Bodies;
 use super::body::ContentType;
-use super::call::{Asked, agent, client_address};
+use super::call::{Asked, agent};
+use super::client_address::client_address;
 use super::credentials::{Presented, is_local};
 use super::error::{ApiError, Dialect};
+use super::half_close::OwedResponse;
 use super::params::Params;
 use super::recorder::Recorder;
 use super::reply::{self, Reply};
@@ -13,7 +15,7 @@ use super::settings::Settings;
 use crate::access::{self, Denied};
 use crate::pace;
 use bytes::Bytes;
-use http::header::RETRY_AFTER;
+use http::header::{ALLOW, RETRY_AFTER};
 use http::request::Parts;
 use http::{Request, StatusCode};
 use muster_base::status::NodeStatus;
@@ -130,7 +132,11 @@ impl Front {
                 (&route.answers, reply)
             }
             Found::OtherMethod(family) => {
-                let reply = refusal.unwrap_or_else(|| (self.otherwise)(&head, path, Some(family.dialect)));
+                let mut reply =
+                    refusal.unwrap_or_else(|| (self.otherwise)(&head, path, Some(family.dialect)));
+                if reply.status() == StatusCode::METHOD_NOT_ALLOWED {
+                    reply.headers_mut().extend(self.router.allowed_methods(path).map(|list| (ALLOW, list)));
+                }
                 (&self.router.unmatched, reply)
             }
             Found::Nothing => {
@@ -143,7 +149,7 @@ impl Front {
     }
 
     /// The answer to a request that has waited.
-    pub(super) async fn finish<B>(&self, waiting: Box<Waiting<B>>) -> Reply
+    pub(super) async fn finish<B>(&self, waiting: Box<Waiting<B>>, owed: &OwedResponse) -> Reply
     where
         B: http_body::Body<Data = Bytes> + Unpin,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -159,7 +165,10 @@ impl Front {
             let path = self.inside(&head).unwrap_or(head.uri.path());
             let heard = Heard { route: &route, peer, head: &head, path, began };
             let handled = match self.bodies.read(&head, body).await {
-                Ok(body) => self.run(heard, &body).await,
+                Ok(body) => {
+                    owed.set(true);
+                    self.run(heard, &body).await
+                }
                 Err(error) => Err(error),
             };
             handled.unwrap_or_else(|error| Handled::Answered(refuse(&head, &route.family, &error)))
@@ -168,6 +177,7 @@ impl Front {
             Handled::Answered(reply) => return counted(reply),
             Handled::Held(hold) => hold,
         };
+        owed.set(false);
         counted(hold.await)
     }
 

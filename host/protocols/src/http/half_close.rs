@@ -1,23 +1,65 @@
 //! Lets a client that closes its sending side after a request still receive the response.
 //!
 //! Scripts such as `printf … | nc` do this. hyper drops the request when it reads end-of-file before it has written the response.
-//! Its `half_close` option would stop it from noticing clients that disconnect during a long poll. So end-of-file is reported one
-//! poll late: a response that is ready gets written, and a request that has to wait is cancelled.
+//! Its `half_close` option would stop it from noticing clients that disconnect during a long poll. So end-of-file is withheld while
+//! a response is owed, and then reported one poll late, so that a response that is ready gets written.
 
+use futures_util::task::AtomicWaker;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A socket that reports end-of-file one poll late.
+/// Counts the requests of a connection that were received completely and are being handled. Long polls do not count.
+#[derive(Default)]
+pub(super) struct OwedResponses {
+    count: AtomicUsize,
+    reader: AtomicWaker,
+}
+
+/// One request's part in [`OwedResponses`].
+pub(super) struct OwedResponse {
+    all: Arc<OwedResponses>,
+    is_owed: AtomicBool,
+}
+
+impl OwedResponse {
+    /// Creates one that does not count yet.
+    pub(super) fn new(all: &Arc<OwedResponses>) -> Self {
+        Self { all: all.clone(), is_owed: AtomicBool::new(false) }
+    }
+
+    pub(super) fn set(&self, is_owed: bool) {
+        if self.is_owed.swap(is_owed, Ordering::Relaxed) == is_owed {
+            return;
+        }
+        if is_owed {
+            self.all.count.fetch_add(1, Ordering::SeqCst);
+        } else {
+            self.all.count.fetch_sub(1, Ordering::SeqCst);
+            self.all.reader.wake();
+        }
+    }
+}
+
+impl Drop for OwedResponse {
+    fn drop(&mut self) {
+        self.set(false);
+    }
+}
+
+/// A socket that reports end-of-file late.
 pub(super) struct HalfClose<I> {
     socket: I,
+    owed: Arc<OwedResponses>,
     eof_seen: bool,
 }
 
 impl<I> HalfClose<I> {
-    pub(super) fn new(socket: I) -> Self {
-        Self { socket, eof_seen: false }
+    pub(super) fn new(socket: I, owed: Arc<OwedResponses>) -> Self {
+        Self { socket, owed, eof_seen: false }
     }
 }
 
@@ -29,10 +71,17 @@ impl<I: AsyncRead + Unpin> AsyncRead for HalfClose<I> {
     ) -> Poll<io::Result<()>> {
         let remaining = buffer.remaining();
         ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
-        if buffer.remaining() < remaining || self.eof_seen {
+        if buffer.remaining() < remaining {
             return Poll::Ready(Ok(()));
         }
-        self.eof_seen = true;
+        self.owed.reader.register(context.waker());
+        if self.owed.count.load(Ordering::SeqCst) > 0 {
+            self.eof_seen = false;
+            return Poll::Pending;
+        }
+        if std::mem::replace(&mut self.eof_seen, true) {
+            return Poll::Ready(Ok(()));
+        }
         context.waker().wake_by_ref();
         Poll::Pending
     }
@@ -88,7 +137,7 @@ mod tests {
             }
             request.into_body().collect().await.map(|_| crate::http::reply::ok())
         });
-        let socket = TokioIo::new(HalfClose::new(server));
+        let socket = TokioIo::new(HalfClose::new(server, Arc::default()));
         drop(Builder::new(TokioExecutor::new()).serve_connection(socket, service).await);
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();

@@ -2,9 +2,11 @@
 //!
 //! Handlers are declared in a [`Table`], each with the state that it works on and the right that it needs.
 
+mod admission;
 mod bodies;
 mod body;
 mod call;
+mod client_address;
 pub mod codes;
 mod credentials;
 pub mod error;
@@ -21,7 +23,8 @@ mod settings;
 pub mod stream;
 
 pub use bodies::Bodies;
-pub use call::{Asked, Call, agent, client_address, header_text};
+pub use call::{Asked, Call, agent, header_text};
+pub use client_address::client_address;
 pub use error::{ApiError, Dialect};
 pub use front::{Front, Gate, Otherwise};
 pub use page::{Page, page, required_page};

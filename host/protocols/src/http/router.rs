@@ -352,6 +352,13 @@ impl Router {
         }
     }
 
+    /// Returns the methods that `path` has routes for, as the value of an `Allow` header.
+    pub(super) fn allowed_methods(&self, path: &str) -> Option<http::HeaderValue> {
+        let all = [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::DELETE, Method::PATCH];
+        let allowed = all.iter().filter(|method| matches!(self.find(method, path), Found::Route(_)));
+        allowed.map(Method::as_str).collect::<Vec<_>>().join(", ").try_into().ok()
+    }
+
     /// The few routes that are found by the beginning of a path.
     fn find_beginning(&self, method: &Method, path: &str) -> Found<'_> {
         let begins =

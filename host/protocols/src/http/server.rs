@@ -1,25 +1,28 @@
 //! The accept loop: connections in, requests to the front end, everything bounded, drained at the end.
 
+use super::admission::{Activity, Admission, Permit};
+use super::client_address::mark_as_relayed;
+use super::error::{ApiError, Dialect};
 use super::front::Front;
-use super::half_close::HalfClose;
+use super::half_close::{HalfClose, OwedResponse, OwedResponses};
 use super::reply::Reply;
 use crate::tls::{CurrentTls, Opened};
 use futures_util::future::{BoxFuture, Either, Ready, ready};
 use http::Request;
+use http::header::{CONNECTION, HeaderValue};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use muster_base::self_connections;
 use muster_base::tasks::TaskResult;
 use std::convert::Infallible;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +35,10 @@ const IDLE: Duration = Duration::from_secs(75);
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Requests at a time on one HTTP/2 connection.
 const STREAMS: u32 = 256;
+/// Maximum size of an HTTP/1 request line with its headers, in bytes. A larger one gets 431.
+const MAX_HEAD_BYTES: usize = 128 << 10;
+/// Maximum size of the headers of an HTTP/2 request, in bytes.
+const MAX_HTTP2_HEADER_BYTES: u32 = 16 << 10;
 
 /// Serves until `stop`; then open requests have the grace of the settings to finish.
 ///
@@ -45,15 +52,16 @@ pub async fn serve(
 ) -> TaskResult {
     let limits = front.settings.limits;
     let shared = Arc::new((front, builder(limits.head)));
-    let permits = Arc::new(Semaphore::new(limits.connections));
+    let mut admission = Admission::new(limits.connections);
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
             Some(ended) = connections.join_next() => report(ended),
-            accepted = accept(&listener, &permits) => match accepted {
-                Ok(accepted) => {
+            accepted = listener.accept() => match accepted {
+                Ok((stream, peer)) => {
+                    let accepted = Accepted { stream, peer, permit: admission.admit(peer.ip(), tokio::time::Instant::now()) };
                     connections.spawn(connection(shared.clone(), accepted, tls.clone(), stop.clone()));
                 }
                 Err(error) => {
@@ -90,11 +98,13 @@ fn report(ended: Result<(), tokio::task::JoinError>) {
 fn builder(head_timeout: Duration) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     // A timer for every head would cost more than parsing it: `quiet` looks at whole connections instead.
-    builder.http1().header_read_timeout(None::<Duration>);
+    builder.http1().header_read_timeout(None::<Duration>).max_buf_size(MAX_HEAD_BYTES);
     builder
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS)
+        .max_pending_accept_reset_streams(STREAMS as usize)
+        .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
         .keep_alive_interval(head_timeout)
         .keep_alive_timeout(head_timeout);
     builder
@@ -103,26 +113,18 @@ fn builder(head_timeout: Duration) -> Builder<TokioExecutor> {
 struct Accepted {
     stream: TcpStream,
     peer: SocketAddr,
-    _permit: OwnedSemaphorePermit,
+    permit: Permit,
 }
 
-/// The next connection, once there is room for one.
-async fn accept(listener: &TcpListener, permits: &Arc<Semaphore>) -> io::Result<Accepted> {
-    let permit = permits.clone().acquire_owned().await.map_err(io::Error::other)?;
-    let (stream, peer) = listener.accept().await?;
-    if let Err(error) = stream.set_nodelay(true) {
-        // The peer has gone already; reading will tell.
-        tracing::debug!(%peer, %error, "cannot set TCP_NODELAY");
-    }
-    Ok(Accepted { stream, peer, _permit: permit })
-}
-
-/// Requests of one connection.
-#[derive(Default)]
-struct Activity {
-    began: AtomicU64,
-    /// how many are [`Open`]; most are answered at once, and never are
-    open: AtomicU64,
+/// The state of one connection that its requests need.
+struct Link {
+    peer: SocketAddr,
+    activity: Arc<Activity>,
+    owed: Arc<OwedResponses>,
+    /// Whether the connection is beyond the limit.
+    is_reserve: bool,
+    /// Whether a plugin of this node opened the connection.
+    is_from_self: bool,
 }
 
 /// A request that is not answered, or whose answer is still being made.
@@ -137,6 +139,7 @@ impl Open {
 
 impl Drop for Open {
     fn drop(&mut self) {
+        self.0.touch();
         self.0.open.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -174,64 +177,93 @@ type Shared = Arc<(Front, Builder<TokioExecutor>)>;
 /// A reply, or a request that waits for something.
 type Responding = Either<Ready<Result<Reply, Infallible>>, BoxFuture<'static, Result<Reply, Infallible>>>;
 
-fn respond(
-    shared: &Shared,
-    activity: &Arc<Activity>,
-    peer: SocketAddr,
-    request: Request<Incoming>,
-) -> Responding {
-    activity.began.fetch_add(1, Ordering::Relaxed);
-    match shared.0.answer(peer, request) {
-        Ok(mut reply) => {
-            reply.body_mut().keep(|| Open::new(activity));
-            Either::Left(ready(Ok(reply)))
+fn respond(shared: &Shared, link: &Link, mut request: Request<Incoming>) -> Responding {
+    link.activity.began.fetch_add(1, Ordering::Relaxed);
+    link.activity.touch();
+    if link.is_from_self {
+        mark_as_relayed(request.headers_mut());
+    }
+    let mut reply = match shared.0.answer(link.peer, request) {
+        Ok(reply) => reply,
+        Err(_) if link.is_reserve => {
+            let text = "this node has too many connections (http.max-connections), try again later";
+            ApiError::unavailable(&text).render(Dialect::Text)
         }
         Err(waiting) => {
-            let (shared, open) = (shared.clone(), Open::new(activity));
-            Either::Right(Box::pin(async move {
-                let mut reply = shared.0.finish(waiting).await;
-                reply.body_mut().keep(|| open);
+            let (shared, open, owed) =
+                (shared.clone(), Open::new(&link.activity), OwedResponse::new(&link.owed));
+            return Either::Right(Box::pin(async move {
+                let mut reply = shared.0.finish(waiting, &owed).await;
+                reply.body_mut().keep(|| (open, owed));
                 Ok(reply)
-            }))
+            }));
+        }
+    };
+    if link.is_reserve {
+        reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    reply.body_mut().keep(|| {
+        let owed = OwedResponse::new(&link.owed);
+        owed.set(true);
+        (Open::new(&link.activity), owed)
+    });
+    Either::Left(ready(Ok(reply)))
+}
+
+async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: CancellationToken) {
+    let Accepted { stream, peer, permit } = accepted;
+    if let Err(error) = stream.set_nodelay(true) {
+        // The peer has gone already; reading will tell.
+        tracing::debug!(%peer, %error, "cannot set TCP_NODELAY");
+    }
+    let evicted = &permit.activity.evicted;
+    let mut first_byte = [0];
+    // A connection that never says anything has no head whose time could run out.
+    let spoke = tokio::select! {
+        peeked = tokio::time::timeout(shared.0.settings.limits.head, stream.peek(&mut first_byte)) => {
+            matches!(peeked, Ok(Ok(1)))
+        }
+        () = stop.cancelled() => false,
+        () = evicted.cancelled() => false,
+    };
+    let is_from_self = self_connections::take(peer);
+    if spoke {
+        let (activity, is_reserve) = (permit.activity.clone(), permit.is_reserve);
+        let link = Link { peer, activity, owed: Arc::default(), is_reserve, is_from_self };
+        tokio::select! {
+            biased;
+            () = negotiate(shared, stream, link, tls, stop) => {}
+            () = evicted.cancelled() => {}
         }
     }
 }
 
-async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: CancellationToken) {
-    let Accepted { stream, peer, _permit } = accepted;
-    // A connection that never says anything has no head whose time could run out.
-    let spoke = tokio::select! {
-        readable = tokio::time::timeout(shared.0.settings.limits.head, stream.readable()) => {
-            matches!(readable, Ok(Ok(())))
-        }
-        () = stop.cancelled() => false,
-    };
-    if !spoke {
-        return;
-    }
-    let Some(tls) = tls.get() else { return requests(shared, stream, peer, stop).await };
+/// Negotiates TLS if it is enabled, then serves the requests.
+async fn negotiate(shared: Shared, stream: TcpStream, link: Link, tls: CurrentTls, stop: CancellationToken) {
+    let peer = link.peer;
+    let Some(tls) = tls.get() else { return requests(shared, stream, link, stop).await };
     let opened = tokio::select! {
         opened = tokio::time::timeout(HANDSHAKE, tls.open(stream)) => opened,
         () = stop.cancelled() => return,
     };
     match opened.unwrap_or_else(|late| Err(late.into())) {
-        Ok(Opened::Plain(stream)) => requests(shared, stream, peer, stop).await,
-        Ok(Opened::Encrypted(stream)) => Box::pin(requests(shared, stream, peer, stop)).await,
+        Ok(Opened::Plain(stream)) => requests(shared, stream, link, stop).await,
+        Ok(Opened::Encrypted(stream)) => Box::pin(requests(shared, stream, link, stop)).await,
         Err(error) => tracing::debug!(%peer, %error, "no TLS"),
     }
 }
 
 /// Answers what comes over a transport, until it ends.
-async fn requests<I>(shared: Shared, io: I, peer: SocketAddr, stop: CancellationToken)
+async fn requests<I>(shared: Shared, io: I, link: Link, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let activity = Arc::new(Activity::default());
+    let (peer, activity) = (link.peer, link.activity.clone());
     let limits = shared.0.settings.limits;
     let patience = Patience { head: limits.head, idle: limits.head.max(IDLE) };
-    let (own, seen) = (shared.clone(), activity.clone());
-    let service = service_fn(move |request| respond(&own, &seen, peer, request));
-    let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(HalfClose::new(io)), service));
+    let (own, io) = (shared.clone(), HalfClose::new(io, link.owed.clone()));
+    let service = service_fn(move |request| respond(&own, &link, request));
+    let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {
         biased;
         served = serving.as_mut() => served,
@@ -270,7 +302,8 @@ mod tests {
         let patience = Patience { head: SOON, idle: Duration::from_secs(3600) };
         let first = quiet(Arc::default(), CancellationToken::new(), patience);
         assert!(tokio::time::timeout(Duration::from_secs(10), first).await.is_ok());
-        let later = Activity { began: 1.into(), open: 0.into() };
+        let later = Activity::default();
+        later.began.store(1, Ordering::Relaxed);
         let later = quiet(Arc::new(later), CancellationToken::new(), patience);
         assert!(tokio::time::timeout(SOON * 20, later).await.is_err());
     }

@@ -28,7 +28,7 @@ impl Default for Settings {
         Self {
             context_path: "/nacos".into(),
             bare: &[],
-            proxies: Targets::near(),
+            proxies: Targets::loopback(),
             limits: Limits::default(),
             compatibility: Compatibility::default(),
         }
@@ -40,7 +40,7 @@ impl Default for Settings {
 pub struct Limits {
     /// largest request body, bytes
     pub body: usize,
-    /// connections at a time; one more waits in the kernel until another ends
+    /// connections at a time; beyond that, the address with the most gives one up
     pub connections: usize,
     /// time for a new connection to say something; a later request has as long as a connection may idle
     pub head: Duration,

@@ -139,7 +139,7 @@ pub(crate) fn state(call: &Call<'_, Core>) -> BTreeMap<&'static str, Value> {
     ])
 }
 
-fn readiness(call: &Call<'_, Core>) -> Outcome {
+pub(super) fn readiness(call: &Call<'_, Core>) -> Outcome {
     match call.app.status.unready() {
         None => Ok(reply::data_ok()),
         Some(why) => reply::result(StatusCode::OK, codes::SERVER_ERROR, &why, &why),

@@ -80,6 +80,7 @@ impl Opened {
         parts::first_password(settings, &secrets)?;
         let key = parts::member_key(settings, &secrets)?;
         let Ports { http, grpc, cluster } = Ports::take(settings)?;
+        muster_base::self_connections::watch(http.1);
         let cluster = cluster.zip(key).map(|(taken, key)| (taken, key, Links::default()));
         let own = || parts::own_address(http.1.ip()).to_string();
         let host = settings.node.address.clone().unwrap_or_else(own);

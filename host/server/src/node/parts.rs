@@ -127,6 +127,7 @@ const ABILITIES: &[&str] = &["supportPersistentInstanceByGrpc", "fuzzyWatch"];
 pub(super) fn grpc_options(settings: &Settings) -> grpc::Options {
     grpc::Options {
         connections: settings.grpc.max_connections.get(),
+        grace: settings.http.grace.mul_f64(REQUESTS_SHARE),
         connections_per_client: settings.grpc.max_connections_per_client.get(),
         message: settings.grpc.max_message.len(),
         held: settings.grpc.max_held.len(),

@@ -4,6 +4,7 @@
 
 use crate::bindings::since_v0_1_4::dial::{DialError, Host, HostConnection, SecureError};
 use crate::bindings::since_v0_1_4::types::Problem;
+use crate::net::connection::connect_tcp;
 use crate::net::connection::{Connection, Stream};
 use crate::net::tls::{Plan, Wishes};
 use crate::sandbox::connection_pool::{FAREWELL, Kept};
@@ -21,7 +22,6 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
     time::Instant,
 };
 use wasmtime::component::Resource;
@@ -104,9 +104,9 @@ pub(crate) async fn connect(call: &mut CallState, timeout_ms: Option<u32>) -> Re
     let sooner = timeout_ms.map(|ms| Duration::from_millis(ms.into())).filter(|t| *t < call.remaining());
     let connected = match sooner {
         // the end of the call is its time limit
-        None => call.wait(TcpStream::connect(target)).await,
+        None => call.wait(connect_tcp(&[target])).await,
         Some(limit) => call
-            .wait(tokio::time::timeout(limit, TcpStream::connect(target)))
+            .wait(tokio::time::timeout(limit, connect_tcp(&[target])))
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
     };

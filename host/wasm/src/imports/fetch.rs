@@ -4,6 +4,7 @@
 
 use crate::bindings::since_v0_1_4::fetch::{FetchError, Host, Request, Response, SecureError};
 use crate::input::sealed_secrets::{self, Unsealed};
+use crate::net::connection::connect_tcp;
 use crate::net::dns::{self, DnsError};
 use crate::net::resolver::{ResolveError, resolve};
 use crate::net::tls::{self, AbortOnDrop, Plan, Wishes};
@@ -16,6 +17,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
+use muster_base::self_connections;
 use muster_core::plugin::SettingProblem;
 use serde_json::json;
 use std::{
@@ -546,16 +548,26 @@ fn headers(destination: &Destination, given: &[(String, String)]) -> Result<Head
     Ok(headers)
 }
 
-async fn plain(addresses: Vec<SocketAddr>, request: Outgoing, most: Option<usize>) -> Answer {
-    talk(TcpStream::connect(addresses.as_slice()).await.map_err(connect_error)?, request, most, None).await
+/// Connects for `request`. Over loopback it gets a `Via` header, so that other nodes on this machine do not take it for a local
+/// caller's.
+async fn connect_for(addresses: &[SocketAddr], request: &mut Outgoing) -> Result<TcpStream, FetchError> {
+    let stream = connect_tcp(addresses).await.map_err(connect_error)?;
+    if stream.local_addr().map_err(connect_error)?.ip().to_canonical().is_loopback() {
+        request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
+    }
+    Ok(stream)
 }
 
-async fn exchange(tls: Option<Plan>, host: Peer, request: Outgoing, most: Option<usize>) -> Answer {
+async fn plain(addresses: Vec<SocketAddr>, mut request: Outgoing, most: Option<usize>) -> Answer {
+    talk(connect_for(&addresses, &mut request).await?, request, most, None).await
+}
+
+async fn exchange(tls: Option<Plan>, host: Peer, mut request: Outgoing, most: Option<usize>) -> Answer {
     let addresses = match host {
         Peer::Addresses(addresses) => addresses,
         Peer::Name(name, port) => resolved(&name, port).await?,
     };
-    let stream = TcpStream::connect(addresses.as_slice()).await.map_err(connect_error)?;
+    let stream = connect_for(&addresses, &mut request).await?;
     match tls {
         None => talk(stream, request, most, None).await,
         Some(plan) => {

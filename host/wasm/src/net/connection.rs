@@ -1,9 +1,23 @@
 //! A connection to the target of a check, as it goes from hand to hand: from a guest to the next check, and on to another guest.
 
 use crate::net::tls::Plan;
+use muster_base::self_connections;
 use std::io::{self, Write as _};
+use std::net::SocketAddr;
 use tokio::{net::TcpStream, time::Instant};
 use tokio_rustls::client::TlsStream;
+
+/// Connects to the first of `addresses` that accepts, on behalf of a plugin. See [`self_connections`].
+pub(crate) async fn connect_tcp(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::from(io::ErrorKind::InvalidInput);
+    for address in addresses {
+        match TcpStream::connect(address).await {
+            Ok(stream) => return self_connections::record(&stream, *address).map(|()| stream),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
 
 /// A connection to the target of a check.
 #[allow(unreachable_pub, reason = "the generated traits that name it are `pub`")]

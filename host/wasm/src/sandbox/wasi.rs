@@ -112,7 +112,10 @@ impl SocketTarget {
     fn allows(&self, address: SocketAddr, reason: SocketAddrUse) -> bool {
         match reason {
             SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,
-            SocketAddrUse::TcpConnect => self.connects(address),
+            // The source port of a guest's own socket is unknown here, so the node could not tell it from a local caller.
+            SocketAddrUse::TcpConnect => {
+                !muster_base::self_connections::leads_here(address) && self.connects(address)
+            }
             _ => false,
         }
     }
@@ -161,6 +164,15 @@ mod tests {
         let refused = target.reach(None, 0);
         assert_eq!(refused, Some((address("127.0.0.1:81"), Lacking::Request)));
         assert!(!target.allows(address("127.0.0.1:80"), SocketAddrUse::TcpConnect));
+    }
+
+    #[test]
+    fn sockets_do_not_reach_the_http_port_of_the_node() {
+        let (target, node) = (SocketTarget::default(), "127.0.0.77:8848".parse().unwrap());
+        let _ = target.reach(Some(node), 2);
+        assert!(target.allows(node, SocketAddrUse::TcpConnect));
+        muster_base::self_connections::watch(node);
+        assert!(!target.allows(node, SocketAddrUse::TcpConnect));
     }
 
     #[test]

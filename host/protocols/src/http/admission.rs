@@ -1,0 +1,168 @@
+//! Decides which HTTP connections stay when `http.max-connections` is reached.
+//!
+//! There is no limit per address, because one address may be a load balancer with thousands of clients. Instead, the address with
+//! the most connections makes room. If it cannot, the new connection goes into a small reserve, where it only gets responses that
+//! need no waiting. So liveness probes are answered even if they come from that same address.
+
+use crate::by_address::{ByAddress, Ticket};
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// Connections beyond the limit. Each serves one request.
+const RESERVE: usize = 256;
+/// Time without a request after which a connection is idle. Before that, its request is probably on the way.
+const IDLE_AFTER: Duration = Duration::from_secs(1);
+/// Minimum time between two warnings that the limit is reached.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The requests of one connection.
+pub(super) struct Activity {
+    /// Requests so far.
+    pub(super) began: AtomicU64,
+    /// Requests that are not answered yet. Those that are answered immediately never count.
+    pub(super) open: AtomicU64,
+    last_used: Mutex<Instant>,
+    /// Cancelled when the connection has to make room.
+    pub(super) evicted: CancellationToken,
+}
+
+impl Default for Activity {
+    fn default() -> Self {
+        let last_used = Mutex::new(Instant::now());
+        Self { began: 0.into(), open: 0.into(), last_used, evicted: CancellationToken::new() }
+    }
+}
+
+impl Activity {
+    /// Notes that a request begins or ends.
+    pub(super) fn touch(&self) {
+        *lock(&self.last_used) = Instant::now();
+    }
+
+    fn is_idle(&self, now: Instant) -> bool {
+        self.open.load(Ordering::Relaxed) == 0 && now.duration_since(*lock(&self.last_used)) >= IDLE_AFTER
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+type Pool = Arc<Mutex<ByAddress<Arc<Activity>>>>;
+
+/// The connections of the HTTP port.
+pub(super) struct Admission {
+    limit: usize,
+    regular: Pool,
+    reserve: Pool,
+    last_warning: Option<Instant>,
+}
+
+/// The place of one connection, until this is dropped.
+pub(super) struct Permit {
+    pub(super) activity: Arc<Activity>,
+    /// Whether the connection is beyond the limit.
+    pub(super) is_reserve: bool,
+    pool: Pool,
+    ticket: Ticket,
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        lock(&self.pool).remove(self.ticket);
+    }
+}
+
+impl Admission {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, regular: Pool::default(), reserve: Pool::default(), last_warning: None }
+    }
+
+    /// Admits a connection from `address`, evicting another one if necessary.
+    pub(super) fn admit(&mut self, address: IpAddr, now: Instant) -> Permit {
+        let is_full = lock(&self.regular).len() >= self.limit;
+        let is_reserve = is_full && !self.make_room(address, now);
+        let pool = if is_reserve { &self.reserve } else { &self.regular };
+        let mut connections = lock(pool);
+        if is_reserve && connections.len() >= RESERVE {
+            let oldest = connections.heaviest().next().map(|(ticket, _)| ticket);
+            evict(&mut connections, oldest);
+        }
+        let activity = Arc::new(Activity::default());
+        let ticket = connections.insert(address, activity.clone());
+        Permit { activity, is_reserve, pool: pool.clone(), ticket }
+    }
+
+    /// Evicts a connection of the heaviest address: an idle one, or the oldest if `address` has less than its share.
+    fn make_room(&mut self, address: IpAddr, now: Instant) -> bool {
+        if self.last_warning.is_none_or(|last| now.duration_since(last) >= WARNING_INTERVAL) {
+            self.last_warning = Some(now);
+            tracing::warn!(
+                limit = self.limit,
+                "http.max-connections is reached; closing connections of the address that has the most"
+            );
+        }
+        let mut connections = lock(&self.regular);
+        let idle = connections.heaviest().find(|(_, activity)| activity.is_idle(now));
+        let victim =
+            idle.or_else(|| connections.heaviest().next().filter(|_| connections.is_below_share(address)));
+        let victim = victim.map(|(ticket, _)| ticket);
+        evict(&mut connections, victim);
+        connections.len() < self.limit
+    }
+}
+
+fn evict(connections: &mut ByAddress<Arc<Activity>>, victim: Option<Ticket>) {
+    if let Some(activity) = victim.and_then(|ticket| connections.remove(ticket)) {
+        activity.evicted.cancel();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Admits a connection at a time when none is idle yet.
+    fn admit(admission: &mut Admission, host: u8) -> Permit {
+        static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
+        admission.admit([10, 0, 0, host].into(), *START)
+    }
+
+    fn evicted(permits: &[Permit]) -> Vec<usize> {
+        (0..permits.len()).filter(|at| permits[*at].activity.evicted.is_cancelled()).collect()
+    }
+
+    #[test]
+    fn an_idle_connection_of_the_heaviest_address_goes_first() {
+        let mut admission = Admission::new(4);
+        let permits = [2, 1, 1, 1].map(|host| admit(&mut admission, host));
+        permits[1].activity.open.fetch_add(1, Ordering::Relaxed);
+        let later = Instant::now() + IDLE_AFTER;
+        *lock(&permits[2].activity.last_used) = later;
+        assert!(!admission.admit([10, 0, 0, 1].into(), later).is_reserve);
+        assert_eq!(evicted(&permits), [3]);
+    }
+
+    #[test]
+    fn busy_connections_give_way_only_to_an_address_below_its_share() {
+        let mut admission = Admission::new(4);
+        let permits = [1; 4].map(|host| admit(&mut admission, host));
+        let later = [1, 2, 2, 2].map(|host| admit(&mut admission, host));
+        assert_eq!(later.each_ref().map(|permit| permit.is_reserve), [true, false, false, true]);
+        assert_eq!(evicted(&permits), [0, 1]);
+    }
+
+    #[test]
+    fn one_address_may_use_the_whole_limit_and_the_reserve_is_bounded() {
+        let mut admission = Admission::new(5_000);
+        let permits: Vec<_> = (0..5_002 + RESERVE).map(|_| admit(&mut admission, 1)).collect();
+        assert_eq!(permits.iter().position(|permit| permit.is_reserve), Some(5_000));
+        assert_eq!(evicted(&permits), [5_000, 5_001]);
+        drop(permits);
+        assert_eq!(lock(&admission.regular).len() + lock(&admission.reserve).len(), 0);
+    }
+}
