@@ -18,6 +18,9 @@ mod signals;
 mod status;
 
 use clap::{Parser, Subcommand};
+use muster_base::escape;
+use rustix::fs::Mode;
+use serde_json::Value;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -118,7 +121,8 @@ enum Command {
     },
     /// Show who changed what, when, and from where
     ///
-    /// What people change is recorded, in the cluster itself, without secrets; the last 50,000 changes are kept. Configurations
+    /// What people change is recorded, in the cluster itself, without secrets; beyond 45,000 entries, the user with the most
+    /// loses the oldest. Configurations
     /// have a history of their own, too, with their texts: `muster config history`.
     Audit(access::Audit),
     /// Run a health check by hand
@@ -187,6 +191,10 @@ impl Failure {
 
 /// Does what the command line says. While a node runs, `give_back` is called each second: it gives back memory that nothing uses.
 pub fn run(cli: Cli, give_back: fn()) -> ExitCode {
+    if matches!(cli.command, Command::Serve { .. } | Command::Restore(_) | Command::Raft { .. }) {
+        // Every file that these commands create may hold users' data.
+        rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    }
     let done = match cli.command {
         Command::Serve { config } => serve::run(&config, give_back),
         Command::CheckConfig { file } => check_config::run(&file),
@@ -212,15 +220,27 @@ pub fn run(cli: Cli, give_back: fn()) -> ExitCode {
     }
 }
 
-/// Writes to standard output. A reader that has gone away (`muster … | head`) is no fault of ours.
+/// Writes to standard output, with control characters escaped. A reader that has gone away (`muster … | head`) is no fault of ours.
 pub(crate) fn print_line(text: &str) {
     use std::io::Write;
-    let _ = writeln!(std::io::stdout(), "{text}");
+    let _ = writeln!(std::io::stdout(), "{}", escape::lines(text));
 }
 
 pub(crate) fn eprint_line(text: &str) {
     use std::io::Write;
-    let _ = writeln!(std::io::stderr(), "{text}");
+    let _ = writeln!(std::io::stderr(), "{}", escape::lines(text));
+}
+
+/// Escapes every string in a node's response for display, so that a line break in users' text cannot forge a line of output.
+pub(crate) fn escaped(value: &Value) -> Value {
+    match value {
+        Value::String(text) => escape::line(text).into(),
+        Value::Array(items) => items.iter().map(escaped).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| (escape::line(name), escaped(value))).collect()
+        }
+        other => other.clone(),
+    }
 }
 
 /// A runtime for commands that are over soon.

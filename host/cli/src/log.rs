@@ -1,6 +1,9 @@
 //! The log of a node: lines on standard error.
 
+mod escaping;
+
 use super::{Failure, exit};
+use escaping::{EscapedFields, EscapedJson};
 use muster_base::logs::Quiet;
 use muster_settings::{Log, LogFormat};
 use std::io::{IsTerminal, stderr};
@@ -27,8 +30,8 @@ impl LogControl {
         let lines =
             fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal()).log_internal_errors(false);
         let lines = match settings.format {
-            LogFormat::Text => lines.boxed(),
-            LogFormat::Json => lines.json().flatten_event(true).boxed(),
+            LogFormat::Text => lines.fmt_fields(EscapedFields).boxed(),
+            LogFormat::Json => lines.json().flatten_event(true).with_writer(|| EscapedJson(stderr())).boxed(),
         };
         let set = tracing_subscriber::registry().with(filter).with(Quiet).with(lines).try_init();
         set.map_err(|error| Failure::new(exit::FAILED, format!("cannot set up the log: {error}")))?;

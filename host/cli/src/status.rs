@@ -129,8 +129,9 @@ pub(super) fn run(status: &Status) -> Result<u8, Failure> {
     let failed = |why: String| Failure::new(exit::FAILED, why);
     let asked = status.server.ask(Method::GET, PATH, Bytes::new());
     let data = runtime()?.block_on(asked).map_err(failed)?;
-    let members: Vec<Member> = serde_json::from_value(data.clone())
-        .map_err(|error| failed(format!("the answer is not understood, is the node newer? {error}")))?;
+    let members: Vec<Member> =
+        serde_json::from_value(if status.json { data.clone() } else { crate::escaped(&data) })
+            .map_err(|error| failed(format!("the answer is not understood, is the node newer? {error}")))?;
     let findings = findings(&members);
     print_line(&if status.json { pretty(&as_json(&findings, &data)) } else { as_text(&members, &findings) });
     Ok(if findings.is_empty() { exit::OK } else { exit::FAILED })

@@ -3,6 +3,8 @@
 
 mod config;
 mod config_archives;
+mod escaping;
+mod host_limits;
 mod ship;
 mod signals;
 mod slips;

@@ -56,7 +56,7 @@ pub(crate) fn run(audit: &Audit) -> Result<u8, Failure> {
         }
         found.truncate(audit.last);
         if !audit.output.print(&Value::Array(found.clone()))? {
-            found.iter().for_each(|entry| print_line(&shown(entry)));
+            found.iter().for_each(|entry| print_line(&shown(&crate::escaped(entry))));
         }
         Ok(exit::OK)
     })

@@ -132,7 +132,7 @@ pub(super) async fn run(listen: Listen) -> Result<(), String> {
             }
             Ok(_) => {}
             Err(why) => {
-                eprintln!("muster: {why}; trying again");
+                crate::eprint_line(&format!("muster: {why}; trying again"));
                 tokio::time::sleep(AGAIN).await;
             }
         }

@@ -6,7 +6,7 @@ use muster_base::date::format_utc;
 use muster_core::Millis;
 use saphyr::{LoadableYamlNode, Yaml, YamlEmitter};
 use serde_json::Value;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 /// In which form something is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -33,7 +33,7 @@ impl Output {
         match self.output {
             _ if self.json => print_line(&format!("{value:#}")),
             Some(Format::Json) => print_line(&format!("{value:#}")),
-            Some(Format::Yaml) => print_line(&yaml(value)?),
+            Some(Format::Yaml) => raw(&(yaml(value)? + "\n"))?,
             Some(Format::Table) | None => return Ok(false),
         }
         Ok(true)
@@ -54,9 +54,10 @@ pub(crate) fn rows<const N: usize>(head: [&str; N], rows: impl Iterator<Item = V
     print_line(&table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
 }
 
-/// A text byte for byte.
+/// Writes `text` byte for byte to a file or pipe, and with control characters escaped to a terminal.
 pub(crate) fn raw(text: &str) -> Result<(), String> {
     let mut out = io::stdout().lock();
+    let text = if out.is_terminal() { muster_base::escape::lines(text) } else { text.into() };
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     written.map_err(|error| format!("cannot write: {error}"))
 }

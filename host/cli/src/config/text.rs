@@ -117,7 +117,7 @@ async fn publish(
         whole(reply).await.map(|_| mistake)
     };
     if let Some(mistake) = of.place.server.post_form(&path, encoded(fields), headers, read).await? {
-        eprintln!("muster: it was published, but cannot be read: {mistake}");
+        crate::eprint_line(&format!("muster: it was published, but cannot be read: {mistake}"));
     }
     Ok(())
 }

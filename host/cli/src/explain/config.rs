@@ -69,7 +69,7 @@ fn show(server: &Server, what: &str, json: bool, as_text: fn(&Value, u64) -> Str
     if json {
         print_line(&pretty(&data));
     } else {
-        server.print(&as_text(&data, Clock::system().date().0));
+        server.print(&as_text(&crate::escaped(&data), Clock::system().date().0));
     }
     exit_code(&data)
 }

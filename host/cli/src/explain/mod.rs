@@ -118,7 +118,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     if of.json {
         print_line(&pretty(&data));
     } else {
-        of.server.print(&as_text(&data));
+        of.server.print(&as_text(&crate::escaped(&data)));
     }
     exit_code(&data)
 }
@@ -148,6 +148,9 @@ fn shown(value: &Value) -> String {
 
 /// Rows in columns that are as wide as their widest cell.
 pub(super) fn table(rows: &[Vec<String>]) -> String {
+    let escaped =
+        |row: &Vec<String>| row.iter().map(|cell| muster_base::escape::line(cell).into_owned()).collect();
+    let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width =
         |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();

@@ -1,13 +1,18 @@
 //! The data directory: one node at a time, or some who only read.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The log and the rows.
 pub const DATA: &str = "muster.redb";
 /// The file that is locked.
 pub const LOCK: &str = "muster.lock";
+/// Permission bits of the group and of other users.
+const GROUP_AND_OTHERS: u32 = 0o077;
+/// The sticky bit, which marks a directory that users share, such as `/tmp`.
+const STICKY: u32 = 0o1000;
 
 /// Why the data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -53,6 +58,7 @@ impl DataDir {
         taken(path, &mut lock, File::try_lock)?;
         sign(&mut lock).map_err(unusable)?;
         muster_base::atomic_file::remove_leftovers(path);
+        make_private(path);
         Ok(Self { path: path.to_owned(), lock })
     }
 
@@ -101,7 +107,7 @@ impl ReadDir {
 fn create(path: &Path) -> io::Result<()> {
     let parent =
         path.parent().map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
-    match fs::create_dir(path) {
+    match DirBuilder::new().mode(0o700).create(path) {
         Err(error) if error.kind() == ErrorKind::NotFound && parent.is_some() => {
             parent.map_or(Ok(()), create)?;
             return create(path);
@@ -115,6 +121,38 @@ fn create(path: &Path) -> io::Result<()> {
         Some(Err(error)) if error.kind() != ErrorKind::PermissionDenied => Err(error),
         Some(Err(_)) | None => Ok(()),
     }
+}
+
+/// Restricts the directory and the `muster.*` files in it to their owner. Earlier releases left their modes to the umask.
+fn make_private(directory: &Path) {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let files = entries.filter(|entry| {
+        entry.file_name().as_encoded_bytes().starts_with(b"muster.")
+            && entry.file_type().is_ok_and(|kind| kind.is_file())
+    });
+    for path in std::iter::once(directory.to_owned()).chain(files.map(|entry| entry.path())) {
+        match restrict(&path) {
+            Ok(false) => {}
+            Ok(true) => tracing::info!(path = %path.display(), "removed the permissions of other users"),
+            Err(error) => tracing::warn!(
+                path = %path.display(),
+                %error,
+                "other users of this machine have access to the data; restrict it with `chmod go=`, or choose another node.data-dir"
+            ),
+        }
+    }
+}
+
+/// Returns whether the mode had to be changed.
+fn restrict(path: &Path) -> io::Result<bool> {
+    let mode = fs::metadata(path)?.permissions().mode();
+    if mode & GROUP_AND_OTHERS == 0 {
+        return Ok(false);
+    }
+    if mode & STICKY != 0 {
+        return Err(io::Error::other("it is a shared directory"));
+    }
+    fs::set_permissions(path, Permissions::from_mode(mode & !GROUP_AND_OTHERS)).map(|()| true)
 }
 
 /// Takes the lock, or says who has it.
@@ -183,6 +221,23 @@ mod tests {
         assert!(matches!(DataDir::open(&path), Err(DataDirError::Taken { pid: Some(_), .. })));
         drop(readers);
         DataDir::open(&path).unwrap();
+    }
+
+    #[test]
+    fn a_shared_directory_and_foreign_files_keep_their_modes() {
+        let folder = tempfile::tempdir().unwrap();
+        let modes = [("", 0o1777, 0o1777), ("notes", 0o644, 0o644), (DATA, 0o644, 0o600)];
+        for (name, before, _) in modes {
+            let path = folder.path().join(name);
+            if !path.exists() {
+                fs::write(&path, "").unwrap();
+            }
+            fs::set_permissions(path, Permissions::from_mode(before)).unwrap();
+        }
+        DataDir::open(folder.path()).unwrap();
+        for (name, _, after) in modes {
+            assert_eq!(fs::metadata(folder.path().join(name)).unwrap().permissions().mode() & 0o7777, after);
+        }
     }
 
     #[test]
