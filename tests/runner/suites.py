@@ -141,6 +141,7 @@ DEFAULT_THREADS = 2
 
 # Tests that keep a core busy run after the others of their program, so that they do not delay timers that those observe.
 CPU_HEAVY = (
+    "cli::host_limits::the_plugin_pool_fits*",
     "clients::drills::*",
     "cluster::snapshots::*",
     "conformance::*::whoever_guesses_has_to_wait",

@@ -31,13 +31,12 @@ fn commands_escape_control_characters_but_piped_content_is_exact() {
         encode(&json!({"k": TEXT}).to_string())
     ))
     .ok();
-    node.post("/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.1&port=1").ok();
     node.post(format!("/nacos/v1/cs/configs?dataId=a&group=DEFAULT_GROUP&content={}", encode(TEXT)))
         .is(200, "true");
     let audit = muster(&node, &["audit"]);
     assert_harmless(&audit);
     assert!(audit.contains(r"a\u001b[2J\u009b\nforged"), "{audit}");
-    assert_harmless(&muster(&node, &["explain", "subscriber", "s", "--ip", "127.0.0.1", "--app", TEXT]));
+    assert_harmless(&muster(&node, &["explain", "subscriber", "s", "127.0.0.1", "--app", TEXT]));
     let as_json = muster(&node, &["config", "get", "a", "--json"]);
     assert_harmless(&as_json);
     assert_eq!(serde_json::from_str::<Value>(&as_json).expect("JSON")["content"], TEXT);
@@ -47,7 +46,7 @@ fn commands_escape_control_characters_but_piped_content_is_exact() {
 #[test]
 fn the_log_escapes_control_characters() {
     for format in ["text", "json"] {
-        let node = Node::with(Config::new().text("log", "format", format).text("log", "level", "debug"));
+        let node = Node::with(Config::new().text("log", "format", format).env("MUSTER_LOG", "debug"));
         let refused = node.get(format!("/nacos/v2/core/cluster/node/list?state={}", encode(TEXT)));
         refused.has(400, "forged");
         eventually(DEADLINE, || hold(node.log().contains("forged"), || node.log()));

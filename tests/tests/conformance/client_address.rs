@@ -32,7 +32,8 @@ fn forwarded_addresses_are_read_from_the_right_past_trusted_proxies() {
 #[track_caller]
 fn check_gets(node: &Node, port: u16, path: &str, status: u16) {
     let service = name("web");
-    let checker = json!({"type": "HTTP", "path": path, "expectedResponseCode": status}).to_string();
+    let checker =
+        json!({"type": "HTTP", "path": path, "rule": "expected", "expectedResponseCode": status}).to_string();
     node.post(format!("/nacos/v1/ns/service?serviceName={service}")).ok();
     let cluster = format!("serviceName={service}&clusterName=DEFAULT");
     let ports = "checkPort=80&useInstancePort4Check=true";
