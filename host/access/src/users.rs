@@ -11,7 +11,11 @@ use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::{ADMINISTRATOR, Act, Hidden, MachineKey, NoPermission, Permission, Policy, User};
 use muster_core::audit::By;
-use muster_core::persist::{Command, Reply};
+use muster_core::persist::Command;
+use muster_core::persist::outcome::{
+    AssignRoleOutcome, CommandOutcome, CreateAdminOutcome, CreateOutcome, DeleteUserOutcome,
+    UnassignRoleOutcome, UpdateOutcome,
+};
 use muster_raft::{Behalf, ProposeError, Standing, Store};
 use std::collections::BTreeSet;
 use std::io;
@@ -151,7 +155,7 @@ impl Access {
     async fn begin(&self) {
         let tokens = Hidden(STANDARD.encode(rand::random::<[u8; 32]>()));
         let policy = Policy { login: self.0.store.is_founder() };
-        if let Err(error) = self.act(Act::Begin { tokens, policy }).await {
+        if let Err(error) = self.act::<()>(Act::Begin { tokens, policy }).await {
             tracing::debug!(%error, "nobody can log in yet");
         }
     }
@@ -232,8 +236,8 @@ impl Access {
         Ok((tokens::issue(&tokens, &claims), life))
     }
 
-    async fn act(&self, act: Act) -> Result<Reply, AccessError> {
-        Ok(self.0.store.propose(Command::Access(Box::new(act))).await?)
+    async fn act<O: CommandOutcome>(&self, act: Act) -> Result<O, AccessError> {
+        Ok(self.0.store.execute(Command::Access(Box::new(act))).await?)
     }
 
     async fn user(&self, name: &str, password: &str, roles: BTreeSet<String>) -> Result<User, AccessError> {
@@ -250,9 +254,11 @@ impl Access {
         let user = self.user(&name, password, [ADMINISTRATOR.to_owned()].into()).await?;
         let create = self.act(Act::CreateUser { name: name.clone(), user });
         match Behalf::of(by, self.0.clock.date()).cover(create).await? {
-            Reply::Exists => Err(AccessError::Refused(format!("user '{name}' already exist!"))),
-            Reply::Forbidden => Err(AccessError::Refused("have admin user cannot use it".into())),
-            _ => Ok(()),
+            CreateAdminOutcome::Exists => Err(AccessError::Refused(format!("user '{name}' already exist!"))),
+            CreateAdminOutcome::Forbidden => {
+                Err(AccessError::Refused("have admin user cannot use it".into()))
+            }
+            CreateAdminOutcome::Done => Ok(()),
         }
     }
 
@@ -264,8 +270,8 @@ impl Access {
         let name = named(name, "username")?;
         let user = self.user(&name, password, BTreeSet::new()).await?;
         match self.act(Act::CreateUser { name: name.clone(), user }).await? {
-            Reply::Exists => Err(AccessError::Refused(format!("user '{name}' already exist!"))),
-            _ => Ok(()),
+            CreateOutcome::Exists => Err(AccessError::Refused(format!("user '{name}' already exist!"))),
+            CreateOutcome::Done => Ok(()),
         }
     }
 
@@ -277,8 +283,8 @@ impl Access {
         let password = Hidden(self.0.passwords.hash(name, password).await?);
         let act = Act::SetPassword { name: name.to_owned(), password, epoch: rand::random() };
         match self.act(act).await? {
-            Reply::Missing => Err(AccessError::Refused(format!("user {name} not exist!"))),
-            _ => Ok(()),
+            UpdateOutcome::Missing => Err(AccessError::Refused(format!("user {name} not exist!"))),
+            UpdateOutcome::Done => Ok(()),
         }
     }
 
@@ -288,8 +294,8 @@ impl Access {
     /// For an administrator, and others.
     pub async fn delete_user(&self, name: &str) -> Result<(), AccessError> {
         match self.act(Act::DeleteUser { name: name.to_owned() }).await? {
-            Reply::Forbidden => Err(AccessError::Refused(format!("cannot delete admin: {name}"))),
-            _ => Ok(()),
+            DeleteUserOutcome::Forbidden => Err(AccessError::Refused(format!("cannot delete admin: {name}"))),
+            DeleteUserOutcome::Done | DeleteUserOutcome::Missing => Ok(()),
         }
     }
 
@@ -300,11 +306,11 @@ impl Access {
     pub async fn bind(&self, role: &str, user: &str) -> Result<(), AccessError> {
         let role = named(role, "role")?;
         match self.act(Act::Bind { role: role.clone(), user: user.to_owned() }).await? {
-            Reply::Missing => Err(AccessError::Refused(format!("user '{user}' not found!"))),
-            Reply::Exists => {
+            AssignRoleOutcome::Missing => Err(AccessError::Refused(format!("user '{user}' not found!"))),
+            AssignRoleOutcome::Exists => {
                 Err(AccessError::Refused(format!("user '{user}' already bound to the role '{role}'!")))
             }
-            _ => Ok(()),
+            AssignRoleOutcome::Done => Ok(()),
         }
     }
 
@@ -314,10 +320,10 @@ impl Access {
     /// Where no administrator would be left, and others.
     pub async fn unbind(&self, role: &str, user: Option<&str>) -> Result<(), AccessError> {
         match self.act(Act::Unbind { role: role.to_owned(), user: user.map(str::to_owned) }).await? {
-            Reply::Forbidden => Err(AccessError::Refused(
+            UnassignRoleOutcome::Forbidden => Err(AccessError::Refused(
                 "the last administrator cannot give that up: appoint another first".into(),
             )),
-            _ => Ok(()),
+            UnassignRoleOutcome::Done => Ok(()),
         }
     }
 
@@ -333,12 +339,14 @@ impl Access {
     ) -> Result<(), AccessError> {
         let role = role.to_owned();
         if !is_allowed {
-            return self.act(Act::Deny { role, permission }).await.map(drop);
+            return match self.act(Act::Deny { role, permission }).await? {
+                UpdateOutcome::Done | UpdateOutcome::Missing => Ok(()),
+            };
         }
         permission.check_grantable()?;
         match self.act(Act::Allow { role: role.clone(), permission }).await? {
-            Reply::Missing => Err(AccessError::Refused(format!("role {role} not found!"))),
-            _ => Ok(()),
+            UpdateOutcome::Missing => Err(AccessError::Refused(format!("role {role} not found!"))),
+            UpdateOutcome::Done => Ok(()),
         }
     }
 
@@ -353,8 +361,8 @@ impl Access {
         let (text, digest) = files::new_key();
         let key = MachineKey { digest, permissions, until, created: self.0.clock.date() };
         match self.act(Act::CreateKey { name: name.clone(), key }).await? {
-            Reply::Exists => Err(AccessError::Refused(format!("there is a key {name} already"))),
-            _ => Ok(text),
+            CreateOutcome::Exists => Err(AccessError::Refused(format!("there is a key {name} already"))),
+            CreateOutcome::Done => Ok(text),
         }
     }
 
@@ -364,8 +372,8 @@ impl Access {
     /// [`AccessError`]
     pub async fn delete_key(&self, name: &str) -> Result<(), AccessError> {
         match self.act(Act::DeleteKey { name: name.to_owned() }).await? {
-            Reply::Missing => Err(AccessError::Refused(format!("there is no key {name}"))),
-            _ => Ok(()),
+            UpdateOutcome::Missing => Err(AccessError::Refused(format!("there is no key {name}"))),
+            UpdateOutcome::Done => Ok(()),
         }
     }
 }
