@@ -14,6 +14,7 @@ use muster_base::tasks::Tasks;
 use muster_core::Millis;
 use muster_core::naming::{ProbeJob, Report, TargetId};
 use muster_core::network;
+use muster_core::persist::outcome::DeleteOutcome;
 use muster_core::plugin::{Descriptor, Outcome, Settings, Target, Verdict};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::{OffLimits, Targets};
@@ -103,7 +104,7 @@ pub fn start_proposals(
                 Some(Proposal { command, turned }) = proposals.recv(), if running.len() < PROPOSALS => {
                     let (naming, behalf) = (naming.clone(), Behalf::of_checks(turned, clock.date()));
                     running.push(async move {
-                        let written = naming.carry_out(command);
+                        let written = naming.carry_out::<DeleteOutcome>(command);
                         match behalf {
                             Some(behalf) => behalf.cover(written).await,
                             None => written.await,

@@ -2,7 +2,6 @@
 //! tasks that wake each other; otherwise the step waits for the loop, which does many in one turn.
 
 use super::Executors;
-use super::handle::{Step, Work};
 use muster_base::clock::Clock;
 use muster_base::tasks::TaskError;
 use muster_core::Millis;
@@ -16,6 +15,18 @@ use tokio::sync::{Notify, mpsc};
 pub(super) const QUEUE: usize = 4_096;
 /// Steps of one turn.
 const BATCH: usize = 256;
+
+/// Something to do with the state.
+pub(super) trait Work: Send {
+    /// Does it.
+    fn run(&mut self, naming: &mut Naming, now: Millis);
+}
+
+/// Work that waits for the loop.
+pub(super) trait Step: Work {
+    /// Tells the caller, after the effects were carried out.
+    fn answer(self: Box<Self>);
+}
 
 /// See the module.
 #[derive(Default)]

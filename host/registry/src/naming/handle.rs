@@ -1,5 +1,6 @@
 //! How front ends and executors reach the naming state.
 
+use super::desk::{Step, Work};
 use super::edit_locks::EditLocks;
 use super::{Published, Requests};
 use arc_swap::ArcSwap;
@@ -8,7 +9,8 @@ use muster_base::histogram::DurationHistogram;
 use muster_core::naming::{
     Beat, BeatReply, DeleteServiceError, Naming, QuotaExceeded, RegisterError, Report, Subscription, TargetId,
 };
-use muster_core::persist::{Command, HealthFlip, MetadataEdit, Reply};
+use muster_core::persist::outcome::{CommandOutcome, CreateOutcome, DeleteOutcome};
+use muster_core::persist::{Command, HealthFlip, MetadataEdit};
 use muster_core::service::{ClusterSettings, ServiceMetadata};
 use muster_core::switches::{SwitchError, Switches};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
@@ -21,18 +23,6 @@ use tokio::sync::oneshot;
 const PATIENCE: Duration = Duration::from_secs(3);
 /// Bucket bounds for the lateness of health checks, in milliseconds.
 const LATENESS_BOUNDS: [u64; 9] = [1, 5, 10, 20, 50, 100, 200, 500, 1_000];
-
-/// Something to do with the state.
-pub(super) trait Work: Send {
-    /// Does it.
-    fn run(&mut self, naming: &mut Naming, now: Millis);
-}
-
-/// Work that waits for the loop.
-pub(super) trait Step: Work {
-    /// Tells the caller, after the effects were carried out.
-    fn answer(self: Box<Self>);
-}
 
 struct Call<F, T> {
     work: Option<F>,
@@ -189,8 +179,8 @@ impl NamingHandle {
     }
 
     /// Writes durably; when it answers, this node's readers see the write.
-    async fn propose(&self, command: Command) -> Result<Reply, WriteError> {
-        let reply = self.store.propose(command).await?;
+    async fn propose<O: CommandOutcome>(&self, command: Command) -> Result<O, WriteError> {
+        let reply = self.store.execute(command).await?;
         self.step(|_, _| ()).await?;
         Ok(reply)
     }
@@ -224,7 +214,7 @@ impl NamingHandle {
         }
         let key = service.clone();
         let prepared = self.step(move |naming, now| naming.prepare_persistent(now, &key, instance)).await??;
-        self.propose(Command::RegisterInstance { service, instance: prepared }).await.map(drop)
+        self.propose(Command::RegisterInstance { service, instance: prepared }).await
     }
 
     /// Registers an ephemeral instance where nothing has to be waited for.
@@ -259,7 +249,7 @@ impl NamingHandle {
             let client = ClientId::address(ip, port, true);
             return Ok(self.step(move |naming, now| naming.deregister(now, &client, &service)).await?);
         }
-        self.propose(Command::DeregisterInstance { service, address: format!("{ip}:{port}") }).await.map(drop)
+        self.propose(Command::DeregisterInstance { service, address: format!("{ip}:{port}") }).await
     }
 
     /// Takes in a beat. A full one needs the `address` of the caller.
@@ -324,8 +314,8 @@ impl NamingHandle {
         let key = service.clone();
         self.step(move |naming, _| naming.check_service_quota(&key)).await??;
         match self.propose(Command::CreateService { service, metadata }).await? {
-            Reply::Exists => Err(WriteError::Exists(grouped)),
-            _ => Ok(()),
+            CreateOutcome::Exists => Err(WriteError::Exists(grouped)),
+            CreateOutcome::Done => Ok(()),
         }
     }
 
@@ -343,7 +333,7 @@ impl NamingHandle {
         let ServiceMetadata { protect_threshold, metadata, selector, .. } = metadata;
         let ephemeral = known.snapshot.ephemeral;
         let command = Command::UpdateService { service, ephemeral, protect_threshold, metadata, selector };
-        self.propose(command).await.map(drop)
+        self.propose(command).await
     }
 
     /// Removes a service without instances.
@@ -355,8 +345,8 @@ impl NamingHandle {
         self.step(move |naming, _| naming.delete_service(&key)).await??;
         let grouped = service.grouped();
         match self.propose(Command::DeleteService { service }).await? {
-            Reply::NotEmpty => Err(DeleteServiceError::NotEmpty(grouped).into()),
-            _ => Ok(()),
+            DeleteOutcome::NotEmpty => Err(DeleteServiceError::NotEmpty(grouped).into()),
+            DeleteOutcome::Done => Ok(()),
         }
     }
 
@@ -395,7 +385,7 @@ impl NamingHandle {
             Ok(naming.admit_checker(&key, &name, &new)?)
         };
         self.step(check).await??;
-        self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await.map(drop)
+        self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await
     }
 
     /// Replaces an operator's overlay.
@@ -408,7 +398,7 @@ impl NamingHandle {
         metadata_id: String,
         overlay: Overlay,
     ) -> Result<(), WriteError> {
-        self.propose(Command::SetOverlay { service, metadata_id, overlay: Some(overlay) }).await.map(drop)
+        self.propose(Command::SetOverlay { service, metadata_id, overlay: Some(overlay) }).await
     }
 
     /// Changes what is given of an operator's overlay.
@@ -423,9 +413,7 @@ impl NamingHandle {
         weight: Option<f64>,
         metadata: Option<Metadata>,
     ) -> Result<(), WriteError> {
-        self.propose(Command::PatchOverlay { service, metadata_id, enabled, weight, metadata })
-            .await
-            .map(drop)
+        self.propose(Command::PatchOverlay { service, metadata_id, enabled, weight, metadata }).await
     }
 
     /// Edits the overlay maps of many instances. None may grow beyond `limit` UTF-16 units.
@@ -444,7 +432,7 @@ impl NamingHandle {
             let (key, ids, pairs) = (service.clone(), metadata_ids.clone(), pairs.clone());
             self.step(move |naming, _| naming.check_overlay_growth(&key, &ids, &pairs, limit)).await??;
         }
-        self.propose(Command::BatchMetadata { service, metadata_ids, edit }).await.map(drop)
+        self.propose(Command::BatchMetadata { service, metadata_ids, edit }).await
     }
 
     /// Sets the health of a persistent instance by hand. Whether that is allowed is the caller's to ask
@@ -460,7 +448,7 @@ impl NamingHandle {
         healthy: bool,
     ) -> Result<(), WriteError> {
         let flips = vec![HealthFlip { service, address: format!("{ip}:{port}"), healthy }];
-        self.propose(Command::SetHealth { flips }).await.map(drop)
+        self.propose(Command::SetHealth { flips }).await
     }
 
     /// Sets a switch, on this node alone when `here_only` (N181). An unknown entry changes nothing (N180).
@@ -475,7 +463,7 @@ impl NamingHandle {
         if here_only {
             return Ok(self.step(move |naming, now| naming.override_switches(now, switches)).await?);
         }
-        self.propose(Command::SetSwitch { entry, value }).await.map(drop)
+        self.propose(Command::SetSwitch { entry, value }).await
     }
 
     /// Hands in how a check ended.
@@ -490,7 +478,7 @@ impl NamingHandle {
     ///
     /// # Errors
     /// [`ProposeError`]; the rules ask again.
-    pub(crate) async fn carry_out(&self, command: Command) -> Result<Reply, ProposeError> {
-        self.store.propose(command).await
+    pub(crate) async fn carry_out<O: CommandOutcome>(&self, command: Command) -> Result<O, ProposeError> {
+        self.store.execute(command).await
     }
 }

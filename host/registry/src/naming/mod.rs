@@ -17,8 +17,7 @@ pub use handle::{NamingError, NamingHandle, WriteError};
 pub use published::{Published, PublishedService};
 pub(crate) use sorted_keys::SortedKeys;
 
-use desk::{Desk, QUEUE, State};
-use handle::Step;
+use desk::{Desk, QUEUE, State, Step};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskError, Tasks};
 use muster_core::naming::Naming;

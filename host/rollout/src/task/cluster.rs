@@ -41,7 +41,7 @@ impl Saying {
     pub(crate) async fn run(self, store: &Store, registry: &dyn Registry, date: Millis) -> Said {
         let (kind, name) = self.whom.clone();
         let is_change = !matches!(self.act, Act::Ready { .. });
-        let telling = store.propose(Command::Plugin { kind, name, act: self.act.clone() });
+        let telling = store.execute(Command::Plugin { kind, name, act: self.act.clone() });
         let told = if self.reply.is_none() && is_change {
             let by = By { name: Some(ITSELF.into()), from: "".into() };
             Behalf::of(by, date).cover(telling).await
@@ -50,7 +50,7 @@ impl Saying {
         };
         // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
         registry.sync().await;
-        Said { saying: self, told: told.map(drop) }
+        Said { saying: self, told }
     }
 }
 

@@ -77,7 +77,7 @@ async fn unbind(call: &Call<'_, Plugins>) -> Outcome {
 async fn say(call: &Call<'_, Plugins>, name: &str, act: Act) -> Outcome {
     tracing::info!(plugin = name, ?act, "an operator changes whose lists a filter narrows");
     let command = Command::Plugin { kind: PluginKind::PushFilter, name: name.to_owned(), act };
-    call.app.naming.carry_out(command).await.map_err(RolloutError::from)?;
+    call.app.naming.carry_out::<()>(command).await.map_err(RolloutError::from)?;
     // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
     let _ = call.app.naming.step(|_, _| ()).await;
     call.app.binder.follow().await;

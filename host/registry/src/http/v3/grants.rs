@@ -118,7 +118,7 @@ async fn revoke(call: &Call<'_, Plugins>) -> Outcome {
 async fn say(call: &Call<'_, Plugins>, name: &str, act: Act) -> Outcome {
     tracing::info!(plugin = name, ?act, "an operator changes what a plugin is granted");
     let command = Command::Plugin { kind: CHECK, name: name.to_owned(), act };
-    call.app.naming.carry_out(command).await.map_err(RolloutError::from)?;
+    call.app.naming.carry_out::<()>(command).await.map_err(RolloutError::from)?;
     // What it changed is in force when the loop has answered; while the node stops it does not matter.
     let _ = call.app.naming.step(|_, _| ()).await;
     reply::data(&shown(call, name))

@@ -8,7 +8,8 @@ use crate::http::router::{GET, Outcome, POST, Routes, Run};
 use crate::rollout::RolloutError;
 use ipnet::IpNet;
 use muster_core::access::{Place, Thing};
-use muster_core::persist::{Command, MOST_NETWORKS, Reply};
+use muster_core::persist::outcome::LabelsOutcome;
+use muster_core::persist::{Command, MOST_NETWORKS};
 use muster_protocols::http::Call;
 use muster_protocols::later;
 use serde_json::{Value, json};
@@ -72,11 +73,13 @@ async fn say(call: &Call<'_, Plugins>, labels: Option<BTreeMap<String, String>>)
     tracing::info!(network, ?labels, "an operator changes what filters are told of subscribers");
     let command = Command::SetLabels { network: network.clone(), labels };
     match call.app.naming.carry_out(command).await.map_err(RolloutError::from)? {
-        Reply::TooMany => Err(ApiError::illegal(format!("{MOST_NETWORKS} networks have labels already"))),
-        Reply::Missing => Err(ApiError::illegal(format!(
+        LabelsOutcome::TooMany => {
+            Err(ApiError::illegal(format!("{MOST_NETWORKS} networks have labels already")))
+        }
+        LabelsOutcome::Missing => Err(ApiError::illegal(format!(
             "{network} has no labels by a command; `muster plugin labels` lists all"
         ))),
-        _ => {
+        LabelsOutcome::Done => {
             // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
             let _ = call.app.naming.step(|_, _| ()).await;
             call.app.binder.follow().await;
