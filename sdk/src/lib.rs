@@ -58,7 +58,7 @@ mod verdict;
 
 /// The examples of the reference are run as those here.
 #[cfg(doctest)]
-#[doc = include_str!("../REFERENCE.md")]
+#[doc = include_str!("../docs/rust-api.md")]
 mod reference {}
 
 /// What the export macros check in a native build.

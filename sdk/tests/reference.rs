@@ -1,10 +1,10 @@
-//! `REFERENCE.md` has everything that a plugin may use. Its examples are run with those of the crate's own documentation.
+//! `docs/rust-api.md` has everything that a plugin may use. Its examples are run with those of the crate's own documentation.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const PAGE: &str = include_str!("../REFERENCE.md");
+const PAGE: &str = include_str!("../docs/rust-api.md");
 
 /// The sources that a plugin's author is meant to see.
 fn sources(folder: &Path) -> Vec<PathBuf> {
@@ -104,7 +104,7 @@ fn nothing_public_is_missing() {
     let missing: Vec<_> = all.iter().filter(|name| !is_there(name)).collect();
     assert!(
         missing.is_empty(),
-        "sdk/REFERENCE.md does not say what these do and which grant they need: {missing:?}"
+        "sdk/docs/rust-api.md does not say what these do and which grant they need: {missing:?}"
     );
 }
 

@@ -1,4 +1,4 @@
-//! `plugins/TUTORIAL.md`, typed into an empty folder by somebody who has nothing but `muster`, cargo and the target: the
+//! `sdk/docs/tutorial.md`, typed into an empty folder by somebody who has nothing but `muster`, cargo and the target: the
 //! registry cannot be reached and nothing of it is kept.
 
 use muster_tests::ports::free_port;
@@ -19,7 +19,7 @@ fn root() -> PathBuf {
 
 /// All marked blocks.
 fn blocks() -> Vec<String> {
-    let text = std::fs::read_to_string(root().join("plugins/TUTORIAL.md")).expect("TUTORIAL.md");
+    let text = std::fs::read_to_string(root().join("sdk/docs/tutorial.md")).expect("the tutorial");
     let mut blocks = Vec::new();
     let mut lines = text.lines();
     while lines.by_ref().any(|line| line.trim() == MARK) {

@@ -15,7 +15,7 @@ pub(super) use files;
 /// The SDK.
 pub(super) const SDK: &[File] = files!("sdk":
     "README.md",
-    "REFERENCE.md",
+    "docs/rust-api.md",
     "src/bindings.rs",
     "src/bindings/about.rs",
     "src/bindings/filter.rs",
@@ -128,7 +128,7 @@ pub(super) mod tests {
         let mut found = BTreeSet::new();
         on_disk(&sdk.join("src"), &sdk, &mut found);
         let embedded: BTreeSet<_> = SDK.iter().map(|(path, _)| (*path).to_owned()).collect();
-        assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md", "REFERENCE.md"]);
+        assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md", "docs/rust-api.md"]);
         assert!(found.is_subset(&embedded), "{:?}", found.difference(&embedded));
         let mut found = BTreeSet::new();
         let newest = root.join("wit/since_v0.1.4");
