@@ -34,7 +34,7 @@ tests:
           - exp_labels: {severity: critical, job: muster, instance: a}
             exp_annotations:
               summary: Persistent instances cannot be registered through a
-              description: Its group has no leader that a majority answers. Start the members that are away.
+              description: The cluster has no leader with a quorum. Start the members that are down.
       - {eval_time: 1m, alertname: MusterDataCorrupt, exp_alerts: []}
       - eval_time: 3m
         alertname: MusterDataCorrupt
@@ -49,10 +49,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: muster, instance: b}
             exp_annotations:
-              summary: b runs without its data file, and loses it when it ends
+              summary: b is running without its data file, and will lose the data when it stops
       - eval_time: 11m
         alertname: MusterPluginFails
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, plugin: HTTP, role: active}
             exp_annotations:
-              summary: More than a tenth of the calls of HTTP on a fail
+              summary: More than 10% of calls to HTTP on a fail

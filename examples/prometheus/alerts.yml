@@ -1,4 +1,4 @@
-# Alerts for Muster. What each metric says: host/server/METRICS.md. `muster status --server URL` says the same in words.
+# Alerts for Muster. See host/docs/operations/monitoring.md. `muster status --server URL` diagnoses a node.
 groups:
   - name: muster
     rules:
@@ -7,14 +7,14 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
 
       - alert: MusterNotReady
         expr: muster_ready == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} runs and is not ready for clients"
+          summary: "{{ $labels.instance }} is running but not ready for clients"
 
       - alert: MusterNoMajority
         expr: muster_writes_possible == 0
@@ -22,55 +22,55 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Persistent instances cannot be registered through {{ $labels.instance }}"
-          description: "Its group has no leader that a majority answers. Start the members that are away."
+          description: "The cluster has no leader with a quorum. Start the members that are down."
 
       - alert: MusterDataNotCurrent
         expr: muster_data_current == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not caught up with the durable data since it started"
+          summary: "{{ $labels.instance }} has not caught up with the Raft log since it started"
 
       - alert: MusterElections
         expr: increase(muster_raft_elections_total[10m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "Leaders do not last: {{ $value }} elections in ten minutes"
-          description: "Members lose each other, or a disk takes longer than a second to write."
+          summary: "Unstable leadership: {{ $value }} elections in ten minutes"
+          description: "Check the network between members, and whether disk writes take more than a second."
 
       - alert: MusterMemberLags
         expr: muster_raft_lag_entries > 1000
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.address }} lacks {{ $value }} entries of the log"
+          summary: "{{ $labels.address }} is {{ $value }} log entries behind"
 
       - alert: MusterMemberAway
         expr: muster_members - 1 > muster_peers_connected
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no connection to some of the other members"
+          summary: "{{ $labels.instance }} is disconnected from at least one member"
 
       - alert: MusterLookupFails
         expr: muster_lookup_healthy == 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} goes on with the last member list: its source does not answer"
+          summary: "{{ $labels.instance }} is using the last-known member list because the member lookup fails"
 
       - alert: MusterDiskFillsUp
         expr: muster_disk_free_bytes < 1073741824 or muster_disk_free_bytes < 0.05 * muster_disk_size_bytes
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left where its data are"
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space for its data"
 
       - alert: MusterDataFileGone
         expr: muster_up unless muster_data_file_bytes
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} runs without its data file, and loses it when it ends"
+          summary: "{{ $labels.instance }} is running without its data file, and will lose the data when it stops"
 
       - alert: MusterDataCorrupt
         expr: muster_raft_corrupt == 1
@@ -90,8 +90,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The plugin {{ $labels.plugin }} is not called on {{ $labels.instance }}"
-          description: "Instances keep the health they had. `muster plugin status {{ $labels.plugin }}` says why."
+          summary: "Plugin {{ $labels.plugin }} is quarantined on {{ $labels.instance }}"
+          description: "Instances keep their current health. Run `muster plugin status {{ $labels.plugin }}` for the cause."
 
       - alert: MusterPluginFails
         expr: |
@@ -100,14 +100,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "More than a tenth of the calls of {{ $labels.plugin }} on {{ $labels.instance }} fail"
+          summary: "More than 10% of calls to {{ $labels.plugin }} on {{ $labels.instance }} fail"
 
       - alert: MusterChecksLate
         expr: histogram_quantile(0.99, rate(muster_check_lateness_seconds_bucket[5m])) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Health checks of {{ $labels.instance }} start late"
+          summary: "Health checks on {{ $labels.instance }} start late"
 
       - alert: MusterRequestsFail
         expr: |
@@ -116,11 +116,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} answers more than one in twenty HTTP requests with an error of its own"
+          summary: "{{ $labels.instance }} returns 5xx for more than 5% of HTTP requests"
 
       - alert: MusterFilesRunOut
         expr: process_open_fds{job="muster"} > 0.8 * process_max_fds{job="muster"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has most of its file descriptors open; each client needs one"
+          summary: "{{ $labels.instance }} uses more than 80% of its file descriptors; each client needs one"
