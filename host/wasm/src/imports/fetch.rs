@@ -2,66 +2,28 @@
 //! settings its manifest names whose addresses are granted; a lookup talks to the URLs that its manifest names.
 //! Headers may refer to secrets that the guest is not told.
 
+mod destination;
+mod request;
+mod transport;
+
 use crate::bindings::since_v0_1_4::fetch::{FetchError, Host, Request, Response, SecureError};
 use crate::input::sealed_secrets::{self, Unsealed};
-use crate::net::connection::connect_tcp;
-use crate::net::dns::{self, DnsError};
-use crate::net::resolver::{ResolveError, resolve};
-use crate::net::tls::{self, AbortOnDrop, Plan, Wishes};
+use crate::net::tls::{AbortOnDrop, Plan, Wishes};
 use crate::policy::call_scope::Reach;
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{Answer, Move, Reply, Wanted, is_same};
 use crate::sanitize::one_line;
 use crate::trace::Turn;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
-use http_body_util::{BodyExt as _, Full};
-use hyper::{body::Incoming, client::conn::http1};
-use hyper_util::rt::TokioIo;
-use muster_base::self_connections;
+use destination::{CHECK_BODY, Destination, LOOKUP_BODY, Peer, endpoint_of, to_target, wrong_url};
 use muster_core::plugin::SettingProblem;
+use request::{Outgoing, prepare};
 use serde_json::json;
-use std::{
-    error::Error,
-    io,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-    time::Instant,
-};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use transport::{addresses, exchange, plain, within};
 use wasmtime::component::Resource;
-
-/// Bytes of a body that a health check gets at most.
-const CHECK_BODY: usize = 64 << 10;
-/// Bytes of a body that a lookup gets at most.
-const LOOKUP_BODY: usize = 1 << 20;
-/// Bytes of a whole header section.
-const HEADER_BYTES: usize = 64 << 10;
-/// Lines of a header section that a plugin sends.
-const HEADER_LINES: usize = 100;
-/// Lines of a header section that a server answers. What bounds it is [`HEADER_BYTES`].
-const ANSWER_LINES: usize = 500;
-/// Bytes of a path that is asked for.
-const PATH_BYTES: usize = 8 << 10;
-
-/// Where a request goes.
-struct Destination {
-    tls: Option<Plan>,
-    host: Peer,
-    authority: String,
-    path: String,
-    most: usize,
-    /// the guest may say which host it means
-    own_host: bool,
-}
-
-enum Peer {
-    Addresses(Vec<SocketAddr>),
-    Name(String, u16),
-}
 
 impl From<FetchError> for SecureError {
     fn from(error: FetchError) -> Self {
@@ -387,40 +349,6 @@ impl GuestState {
     }
 }
 
-/// The guest may want to wait for less than the rest of its call.
-async fn within<T>(ends: Option<Instant>, what: impl Future<Output = T>) -> Result<T, FetchError> {
-    match ends {
-        None => Ok(what.await),
-        Some(ends) => tokio::time::timeout_at(ends, what).await.map_err(|_| FetchError::TimedOut),
-    }
-}
-
-/// Where the machine finds a host.
-async fn resolved(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
-    let found = match name.parse() {
-        Ok(address) => return Ok(vec![SocketAddr::new(address, port)]),
-        Err(_) => resolve(name).await,
-    };
-    let found = found.map_err(|error| match error {
-        ResolveError::Missing(_) => FetchError::Unreachable,
-        ResolveError::Unknown(why) => FetchError::Other(format!("{name}: {why}")),
-    })?;
-    Ok(found.iter().map(|address| SocketAddr::new(*address, port)).collect())
-}
-
-/// What a name stands for.
-async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<Vec<IpAddr>, FetchError> {
-    let said = |error| match error {
-        DnsError::Missing => FetchError::Unreachable,
-        DnsError::TimedOut => FetchError::TimedOut,
-        DnsError::BadName => FetchError::Other("the endpoint's URL has no name that can be looked up".into()),
-        DnsError::Other(text) => FetchError::Other(one_line(&text, 256)),
-    };
-    let servers = dns::servers(server).await.map_err(said)?;
-    let found = dns::addresses(&servers, name, dns::FOR_ANY).await;
-    found.map(|found| found.known).map_err(said)
-}
-
 /// Takes the secrets that were sent out of what came back.
 fn strike(unsealed: &Unsealed, response: &mut Response, most: usize) {
     for (name, value) in &mut response.headers {
@@ -429,234 +357,6 @@ fn strike(unsealed: &Unsealed, response: &mut Response, most: usize) {
     response.body = unsealed.strike(&response.body);
     response.cut |= response.body.len() > most;
     response.body.truncate(most);
-}
-
-fn to_target(address: SocketAddr, path: &str) -> Destination {
-    Destination {
-        tls: None,
-        host: Peer::Addresses(vec![address]),
-        authority: address.to_string(),
-        path: path.to_owned(),
-        most: CHECK_BODY,
-        own_host: true,
-    }
-}
-
-impl Destination {
-    /// The target over TLS. A server that has several names wants to be asked by the one that it is told.
-    fn over(self, tls: Plan, how: &Wishes) -> Self {
-        let port = match &self.host {
-            Peer::Addresses(addresses) => addresses.first().map_or(0, SocketAddr::port),
-            Peer::Name(_, port) => *port,
-        };
-        let authority = how.server_name.as_ref().map(|name| match (name.contains(':'), port) {
-            (true, _) => format!("[{name}]:{port}"),
-            (false, 443) => name.clone(),
-            (false, _) => format!("{name}:{port}"),
-        });
-        Self { tls: Some(tls), authority: authority.unwrap_or(self.authority), ..self }
-    }
-}
-
-fn wrong_url(what: &str) -> FetchError {
-    FetchError::Other(format!("the endpoint's URL {what}"))
-}
-
-/// An empty path asks for the URL as it stands; another one replaces the URL's path, never its host. Of a secure one also the
-/// name that its certificate has to be for.
-fn endpoint_of(url: &str, path: &str, most: usize) -> Result<(Destination, Option<String>), FetchError> {
-    let wrong = wrong_url;
-    let uri: Uri = url.parse().map_err(|_| wrong("cannot be read"))?;
-    let secure = match uri.scheme_str() {
-        Some("http") => false,
-        Some("https") => true,
-        _ => return Err(wrong("must begin with http:// or https://")),
-    };
-    let authority = uri.authority().ok_or_else(|| wrong("names no host"))?;
-    if authority.as_str().contains('@') {
-        return Err(wrong("must not hold a user"));
-    }
-    let name = authority.host().trim_matches(['[', ']']).to_owned();
-    let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    if port == 0 {
-        return Err(wrong("names port 0"));
-    }
-    let own = uri.path_and_query().map_or("/", |path| path.as_str());
-    let own_name = secure.then(|| name.clone());
-    let destination = Destination {
-        tls: None,
-        host: Peer::Name(name, port),
-        authority: authority.as_str().to_owned(),
-        path: if path.is_empty() { own } else { path }.to_owned(),
-        most,
-        own_host: false,
-    };
-    Ok((destination, own_name))
-}
-
-type Outgoing = http::Request<Full<bytes::Bytes>>;
-
-fn prepare(destination: &Destination, request: Request) -> Result<Outgoing, FetchError> {
-    let other = |text: &str| FetchError::Other(text.to_owned());
-    let method = Method::from_bytes(request.method.as_bytes()).map_err(|_| other("not a method"))?;
-    if method == Method::CONNECT {
-        return Err(FetchError::Denied);
-    }
-    let path = &destination.path;
-    if !path.starts_with('/') || path.len() > PATH_BYTES {
-        return Err(other("the path must begin with / and have at most 8 KiB"));
-    }
-    let uri: Uri = path.parse().map_err(|_| other("the path cannot be read"))?;
-    let mut outgoing = http::Request::new(Full::new(bytes::Bytes::from(request.body)));
-    *outgoing.method_mut() = method;
-    *outgoing.uri_mut() = uri;
-    *outgoing.headers_mut() = headers(destination, &request.headers)?;
-    Ok(outgoing)
-}
-
-/// The guest's headers without those that are the host's business.
-fn headers(destination: &Destination, given: &[(String, String)]) -> Result<HeaderMap, FetchError> {
-    let other = |text: String| FetchError::Other(one_line(&text, 256));
-    if given.len() > HEADER_LINES
-        || given.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>() > HEADER_BYTES
-    {
-        return Err(other("too many headers".into()));
-    }
-    let mut headers = HeaderMap::new();
-    for (name, value) in given {
-        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| other(format!("header {name:?}")))?;
-        // the value may be a password: it is not repeated
-        let value = HeaderValue::from_str(value).map_err(|_| other(format!("value of header {name}")))?;
-        let framing = [
-            header::CONTENT_LENGTH,
-            header::TRANSFER_ENCODING,
-            header::CONNECTION,
-            header::UPGRADE,
-            header::TE,
-            header::TRAILER,
-        ];
-        if framing.contains(&name) {
-            return Err(FetchError::Denied);
-        }
-        headers.append(name, value);
-    }
-    if !destination.own_host || !headers.contains_key(header::HOST) {
-        let value = HeaderValue::from_str(&destination.authority).map_err(|e| other(e.to_string()))?;
-        headers.insert(header::HOST, value);
-    }
-    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
-    Ok(headers)
-}
-
-/// Connects for `request`. Over loopback it gets a `Via` header, so that other nodes on this machine do not take it for a local
-/// caller's.
-async fn connect_for(addresses: &[SocketAddr], request: &mut Outgoing) -> Result<TcpStream, FetchError> {
-    let stream = connect_tcp(addresses).await.map_err(connect_error)?;
-    if stream.local_addr().map_err(connect_error)?.ip().to_canonical().is_loopback() {
-        request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
-    }
-    Ok(stream)
-}
-
-async fn plain(addresses: Vec<SocketAddr>, mut request: Outgoing, most: Option<usize>) -> Answer {
-    talk(connect_for(&addresses, &mut request).await?, request, most, None).await
-}
-
-async fn exchange(tls: Option<Plan>, host: Peer, mut request: Outgoing, most: Option<usize>) -> Answer {
-    let addresses = match host {
-        Peer::Addresses(addresses) => addresses,
-        Peer::Name(name, port) => resolved(&name, port).await?,
-    };
-    let stream = connect_for(&addresses, &mut request).await?;
-    match tls {
-        None => talk(stream, request, most, None).await,
-        Some(plan) => {
-            let stream = plan.connect(stream).await.map_err(|why| FetchError::Tls(one_line(&why, 256)))?;
-            talk(stream, request, most, Some(&plan)).await
-        }
-    }
-}
-
-/// `tls` explains errors of a stream that it made.
-async fn talk<S>(stream: S, request: Outgoing, most: Option<usize>, tls: Option<&Plan>) -> Answer
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let bad = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(of_tls(&error)?))) {
-        Some(why) => FetchError::Tls(one_line(&why, 256)),
-        None => {
-            // of a request that the connection did not live to send, the cause says more
-            let cause = error.source().filter(|_| error.is_canceled()).map(ToString::to_string);
-            FetchError::BadResponse(one_line(&cause.unwrap_or_else(|| error.to_string()), 256))
-        }
-    };
-    // what other clients take without a word says nothing against a server: folded lines, which have to be read as
-    // spaces (RFC 9112, section 5.2), a space before the colon, and lines that are no header at all
-    let (mut sender, connection) = http1::Builder::new()
-        .allow_obsolete_multiline_headers_in_responses(true)
-        .allow_spaces_after_header_name_in_responses(true)
-        .ignore_invalid_headers_in_responses(true)
-        .max_headers(ANSWER_LINES)
-        .max_buf_size(HEADER_BYTES)
-        .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(stream))
-        .await
-        .map_err(bad)?;
-    let mut connection = std::pin::pin!(connection);
-    let mut answer = std::pin::pin!(async move {
-        let response = sender.send_request(request).await.map_err(bad)?;
-        collect(response, most).await
-    });
-    tokio::select! {
-        biased;
-        answer = &mut answer => answer,
-        // what is left of the answer is in memory by now, or the connection broke
-        _ = &mut connection => answer.await,
-    }
-}
-
-/// What TLS had against it: with 1.3 a server says only after the handshake that it wants another certificate of ours.
-fn of_tls(error: &hyper::Error) -> Option<&io::Error> {
-    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
-    causes.find_map(|cause| cause.downcast_ref().filter(|error| tls::is_of_tls(error)))
-}
-
-/// The answer with a body of at most `most` bytes; none keeps nothing but the status.
-async fn collect(response: http::Response<Incoming>, most: Option<usize>) -> Answer {
-    let (head, mut incoming) = response.into_parts();
-    let pair = |(name, value): (&HeaderName, &HeaderValue)| {
-        (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
-    };
-    let headers = if most.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
-    let (mut body, mut cut) = (Vec::new(), false);
-    // what nobody wants is read as well, within bounds: a server may count it as an error when it is not
-    let mut room = most.unwrap_or(CHECK_BODY);
-    while let Some(frame) = incoming.frame().await {
-        let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
-        let Ok(data) = frame.into_data() else { continue };
-        let taken = &data[..data.len().min(room)];
-        if most.is_some() {
-            body.extend_from_slice(taken);
-        }
-        cut = data.len() > room;
-        if cut {
-            break;
-        }
-        room -= taken.len();
-    }
-    Ok(Response { status: head.status.as_u16(), headers, body, cut })
-}
-
-fn connect_error(error: io::Error) -> FetchError {
-    use crate::bindings::since_v0_1_4::dial::DialError;
-    match super::dial::dial_error(error) {
-        DialError::Refused => FetchError::Refused,
-        DialError::TimedOut => FetchError::TimedOut,
-        DialError::Unreachable => FetchError::Unreachable,
-        DialError::Denied => FetchError::Denied,
-        DialError::Closed => FetchError::BadResponse("the connection was closed".into()),
-        DialError::Tls(text) => FetchError::Tls(text),
-        DialError::Other(text) => FetchError::Other(text),
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 use super::*;
+use http::header;
 
 fn place(url: &str, path: &str) -> Result<(String, String, bool), String> {
     endpoint_of(url, path, LOOKUP_BODY)

@@ -1,0 +1,70 @@
+//! Validates the path and headers of a plugin's request, and builds the HTTP request.
+
+use super::destination::Destination;
+use crate::bindings::since_v0_1_4::fetch::{FetchError, Request};
+use crate::sanitize::one_line;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
+use http_body_util::Full;
+
+/// Bytes of a whole header section.
+pub(super) const HEADER_BYTES: usize = 64 << 10;
+
+/// Lines of a header section that a plugin sends.
+const HEADER_LINES: usize = 100;
+
+/// Bytes of a path that is asked for.
+const PATH_BYTES: usize = 8 << 10;
+
+pub(super) type Outgoing = http::Request<Full<bytes::Bytes>>;
+
+pub(super) fn prepare(destination: &Destination, request: Request) -> Result<Outgoing, FetchError> {
+    let other = |text: &str| FetchError::Other(text.to_owned());
+    let method = Method::from_bytes(request.method.as_bytes()).map_err(|_| other("not a method"))?;
+    if method == Method::CONNECT {
+        return Err(FetchError::Denied);
+    }
+    let path = &destination.path;
+    if !path.starts_with('/') || path.len() > PATH_BYTES {
+        return Err(other("the path must begin with / and have at most 8 KiB"));
+    }
+    let uri: Uri = path.parse().map_err(|_| other("the path cannot be read"))?;
+    let mut outgoing = http::Request::new(Full::new(bytes::Bytes::from(request.body)));
+    *outgoing.method_mut() = method;
+    *outgoing.uri_mut() = uri;
+    *outgoing.headers_mut() = headers(destination, &request.headers)?;
+    Ok(outgoing)
+}
+
+/// The guest's headers without those that are the host's business.
+fn headers(destination: &Destination, given: &[(String, String)]) -> Result<HeaderMap, FetchError> {
+    let other = |text: String| FetchError::Other(one_line(&text, 256));
+    if given.len() > HEADER_LINES
+        || given.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>() > HEADER_BYTES
+    {
+        return Err(other("too many headers".into()));
+    }
+    let mut headers = HeaderMap::new();
+    for (name, value) in given {
+        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| other(format!("header {name:?}")))?;
+        // the value may be a password: it is not repeated
+        let value = HeaderValue::from_str(value).map_err(|_| other(format!("value of header {name}")))?;
+        let framing = [
+            header::CONTENT_LENGTH,
+            header::TRANSFER_ENCODING,
+            header::CONNECTION,
+            header::UPGRADE,
+            header::TE,
+            header::TRAILER,
+        ];
+        if framing.contains(&name) {
+            return Err(FetchError::Denied);
+        }
+        headers.append(name, value);
+    }
+    if !destination.own_host || !headers.contains_key(header::HOST) {
+        let value = HeaderValue::from_str(&destination.authority).map_err(|e| other(e.to_string()))?;
+        headers.insert(header::HOST, value);
+    }
+    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    Ok(headers)
+}

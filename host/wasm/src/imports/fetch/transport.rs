@@ -1,0 +1,176 @@
+//! Resolves, connects and performs one HTTP/1.1 exchange.
+
+use super::destination::{CHECK_BODY, Peer};
+use super::request::{HEADER_BYTES, Outgoing};
+use crate::bindings::since_v0_1_4::fetch::{FetchError, Response};
+use crate::net::connection::connect_tcp;
+use crate::net::dns::{self, DnsError};
+use crate::net::resolver::{ResolveError, resolve};
+use crate::net::tls::{self, Plan};
+use crate::sandbox::probe_replay::Answer;
+use crate::sanitize::one_line;
+use http::{HeaderName, HeaderValue, header};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use muster_base::self_connections;
+use std::error::Error;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+/// Lines of a header section that a server answers. What bounds it is [`HEADER_BYTES`].
+const ANSWER_LINES: usize = 500;
+
+/// The guest may want to wait for less than the rest of its call.
+pub(super) async fn within<T>(ends: Option<Instant>, what: impl Future<Output = T>) -> Result<T, FetchError> {
+    match ends {
+        None => Ok(what.await),
+        Some(ends) => tokio::time::timeout_at(ends, what).await.map_err(|_| FetchError::TimedOut),
+    }
+}
+
+/// Where the machine finds a host.
+async fn resolved(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
+    let found = match name.parse() {
+        Ok(address) => return Ok(vec![SocketAddr::new(address, port)]),
+        Err(_) => resolve(name).await,
+    };
+    let found = found.map_err(|error| match error {
+        ResolveError::Missing(_) => FetchError::Unreachable,
+        ResolveError::Unknown(why) => FetchError::Other(format!("{name}: {why}")),
+    })?;
+    Ok(found.iter().map(|address| SocketAddr::new(*address, port)).collect())
+}
+
+/// What a name stands for.
+pub(super) async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<Vec<IpAddr>, FetchError> {
+    let said = |error| match error {
+        DnsError::Missing => FetchError::Unreachable,
+        DnsError::TimedOut => FetchError::TimedOut,
+        DnsError::BadName => FetchError::Other("the endpoint's URL has no name that can be looked up".into()),
+        DnsError::Other(text) => FetchError::Other(one_line(&text, 256)),
+    };
+    let servers = dns::servers(server).await.map_err(said)?;
+    let found = dns::addresses(&servers, name, dns::FOR_ANY).await;
+    found.map(|found| found.known).map_err(said)
+}
+
+/// Connects for `request`. Over loopback it gets a `Via` header, so that other nodes on this machine do not take it for a local
+/// caller's.
+async fn connect_for(addresses: &[SocketAddr], request: &mut Outgoing) -> Result<TcpStream, FetchError> {
+    let stream = connect_tcp(addresses).await.map_err(connect_error)?;
+    if stream.local_addr().map_err(connect_error)?.ip().to_canonical().is_loopback() {
+        request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
+    }
+    Ok(stream)
+}
+
+pub(super) async fn plain(addresses: Vec<SocketAddr>, mut request: Outgoing, most: Option<usize>) -> Answer {
+    talk(connect_for(&addresses, &mut request).await?, request, most, None).await
+}
+
+pub(super) async fn exchange(
+    tls: Option<Plan>,
+    host: Peer,
+    mut request: Outgoing,
+    most: Option<usize>,
+) -> Answer {
+    let addresses = match host {
+        Peer::Addresses(addresses) => addresses,
+        Peer::Name(name, port) => resolved(&name, port).await?,
+    };
+    let stream = connect_for(&addresses, &mut request).await?;
+    match tls {
+        None => talk(stream, request, most, None).await,
+        Some(plan) => {
+            let stream = plan.connect(stream).await.map_err(|why| FetchError::Tls(one_line(&why, 256)))?;
+            talk(stream, request, most, Some(&plan)).await
+        }
+    }
+}
+
+/// `tls` explains errors of a stream that it made.
+async fn talk<S>(stream: S, request: Outgoing, most: Option<usize>, tls: Option<&Plan>) -> Answer
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let bad = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(of_tls(&error)?))) {
+        Some(why) => FetchError::Tls(one_line(&why, 256)),
+        None => {
+            // of a request that the connection did not live to send, the cause says more
+            let cause = error.source().filter(|_| error.is_canceled()).map(ToString::to_string);
+            FetchError::BadResponse(one_line(&cause.unwrap_or_else(|| error.to_string()), 256))
+        }
+    };
+    // what other clients take without a word says nothing against a server: folded lines, which have to be read as
+    // spaces (RFC 9112, section 5.2), a space before the colon, and lines that are no header at all
+    let (mut sender, connection) = http1::Builder::new()
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .max_headers(ANSWER_LINES)
+        .max_buf_size(HEADER_BYTES)
+        .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(stream))
+        .await
+        .map_err(bad)?;
+    let mut connection = std::pin::pin!(connection);
+    let mut answer = std::pin::pin!(async move {
+        let response = sender.send_request(request).await.map_err(bad)?;
+        collect(response, most).await
+    });
+    tokio::select! {
+        biased;
+        answer = &mut answer => answer,
+        // what is left of the answer is in memory by now, or the connection broke
+        _ = &mut connection => answer.await,
+    }
+}
+
+/// What TLS had against it: with 1.3 a server says only after the handshake that it wants another certificate of ours.
+fn of_tls(error: &hyper::Error) -> Option<&io::Error> {
+    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+    causes.find_map(|cause| cause.downcast_ref().filter(|error| tls::is_of_tls(error)))
+}
+
+/// The answer with a body of at most `most` bytes; none keeps nothing but the status.
+async fn collect(response: http::Response<Incoming>, most: Option<usize>) -> Answer {
+    let (head, mut incoming) = response.into_parts();
+    let pair = |(name, value): (&HeaderName, &HeaderValue)| {
+        (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
+    };
+    let headers = if most.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
+    let (mut body, mut cut) = (Vec::new(), false);
+    // what nobody wants is read as well, within bounds: a server may count it as an error when it is not
+    let mut room = most.unwrap_or(CHECK_BODY);
+    while let Some(frame) = incoming.frame().await {
+        let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
+        let Ok(data) = frame.into_data() else { continue };
+        let taken = &data[..data.len().min(room)];
+        if most.is_some() {
+            body.extend_from_slice(taken);
+        }
+        cut = data.len() > room;
+        if cut {
+            break;
+        }
+        room -= taken.len();
+    }
+    Ok(Response { status: head.status.as_u16(), headers, body, cut })
+}
+
+fn connect_error(error: io::Error) -> FetchError {
+    use crate::bindings::since_v0_1_4::dial::DialError;
+    match crate::imports::dial::dial_error(error) {
+        DialError::Refused => FetchError::Refused,
+        DialError::TimedOut => FetchError::TimedOut,
+        DialError::Unreachable => FetchError::Unreachable,
+        DialError::Denied => FetchError::Denied,
+        DialError::Closed => FetchError::BadResponse("the connection was closed".into()),
+        DialError::Tls(text) => FetchError::Tls(text),
+        DialError::Other(text) => FetchError::Other(text),
+    }
+}
