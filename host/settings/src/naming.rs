@@ -85,6 +85,10 @@ fn read_quotas(section: &mut Section<'_>) -> Quotas {
             default.persistent_instances_per_namespace,
         ),
         clusters_per_service: read("max-clusters-per-service", default.clusters_per_service),
+        absent_instances_per_service: read(
+            "max-absent-instances-per-service",
+            default.absent_instances_per_service,
+        ),
         batch_instances: read("max-batch-instances", default.batch_instances),
         selector_length: read("max-selector-length", default.selector_length),
         fuzzy_patterns: read("max-fuzzy-patterns", default.fuzzy_patterns),

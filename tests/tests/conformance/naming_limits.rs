@@ -186,6 +186,17 @@ fn metadata_does_not_outgrow_its_limit_through_batches() {
 }
 
 #[test]
+fn updates_of_absent_instances_are_limited() {
+    let node = limited(&[("max-absent-instances-per-service", "1"), ("metadata-expiry", r#""1h""#)]);
+    register(&node, "s", "127.0.0.1", LASTING);
+    let update = |ip| node.put(format!("/nacos/v1/ns/instance?serviceName=s&ip={ip}&port=8080&weight=2"));
+    update("127.0.0.2").ok();
+    update("127.0.0.3").has(400, "naming.max-absent-instances-per-service");
+    update("127.0.0.2").ok();
+    update("127.0.0.1").ok();
+}
+
+#[test]
 fn retained_values_are_short() {
     let (service, client, long) = (name("retained"), connect(node()), "x".repeat(5_000));
     let subscribe = Payload::new("SubscribeServiceRequest", &service_body(&service, r#","subscribe":true"#));

@@ -4,6 +4,7 @@ use super::Naming;
 use super::quota::{QuotaExceeded, Resource, Usage};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Metadata;
+use crate::persist::RowKey;
 use crate::validate::metadata_length;
 use std::sync::Arc;
 
@@ -37,6 +38,29 @@ impl Naming {
             limit,
             "clusters with settings in this service",
             "max-clusters-per-service",
+        )
+    }
+
+    /// Checks that `service` has room for the overlay of an instance that is not registered.
+    ///
+    /// # Errors
+    /// Returns [`QuotaExceeded`] if it has too many such overlays.
+    pub fn check_absent_instance_quota(
+        &self,
+        service: &ServiceKey,
+        metadata_id: &str,
+    ) -> Result<(), QuotaExceeded> {
+        if self.registry.overlays.get(service).is_some_and(|overlays| overlays.contains_key(metadata_id)) {
+            return Ok(());
+        }
+        let orphans = self.orphans.range(RowKey::Overlay(service.clone(), String::new())..);
+        let absent =
+            orphans.take_while(|(row, _)| matches!(row, RowKey::Overlay(key, _) if key == service)).count();
+        QuotaExceeded::check(
+            absent + 1,
+            self.options.quotas.absent_instances_per_service,
+            "updates of instances that are not registered in this service",
+            "max-absent-instances-per-service",
         )
     }
 

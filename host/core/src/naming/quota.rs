@@ -26,6 +26,8 @@ pub struct Quotas {
     pub persistent_instances_per_namespace: usize,
     /// Clusters of one service that have stored settings.
     pub clusters_per_service: usize,
+    /// Updates of instances that are not registered, in one service. They are stored until they expire.
+    pub absent_instances_per_service: usize,
     /// Instances named in one request.
     pub batch_instances: usize,
     /// Length of a selector's JSON, in bytes.
@@ -47,6 +49,7 @@ impl Default for Quotas {
             services_per_namespace: 200_000,
             persistent_instances_per_namespace: 200_000,
             clusters_per_service: 256,
+            absent_instances_per_service: 1_000,
             batch_instances: 10_000,
             selector_length: 4_096,
             fuzzy_patterns: 20,

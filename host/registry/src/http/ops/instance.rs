@@ -7,7 +7,7 @@ use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms;
 use crate::http::params::is_true;
-use crate::http::problems::unfit;
+use crate::http::problems::{over_quota, unfit};
 use crate::http::reply::Body;
 use crate::wire;
 use arcstr::ArcStr;
@@ -75,7 +75,13 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
         return Err(ApiError::refused(codes::INSTANCE_ERROR, text));
     };
     let Instance { ip, port, cluster, .. } = &instance;
-    if !instance.ephemeral && published.snapshot.find(ip, *port, cluster).is_none() {
+    let is_absent = published.snapshot.find(ip, *port, cluster).is_none();
+    if is_absent {
+        let (key, id) = (service.clone(), instance.metadata_id());
+        let checked = call.app.naming.step(move |naming, _| naming.check_absent_instance_quota(&key, &id));
+        checked.await?.map_err(over_quota)?;
+    }
+    if is_absent && !instance.ephemeral {
         call.app.naming.admit_target(service.clone(), cluster.to_string(), ip.clone()).await?;
     }
     let overlay = Overlay {
