@@ -12,6 +12,8 @@ mod node_api;
 mod plugin;
 mod probe;
 mod raft;
+#[cfg(test)]
+mod reference;
 mod restore;
 mod serve;
 mod signals;
