@@ -42,7 +42,8 @@ fn write_arguments<'a>(page: &mut String, args: impl Iterator<Item = &'a Arg>) {
         let mut help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
         assert!(!help.is_empty(), "{arg} has no help text");
         if arg.get_action().takes_values() {
-            let values: Vec<_> = arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
+            let values: Vec<_> =
+                arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
             if !values.is_empty() {
                 write!(help, " (one of `{}`)", values.join("`, `")).unwrap();
             }
@@ -59,7 +60,9 @@ fn write_arguments<'a>(page: &mut String, args: impl Iterator<Item = &'a Arg>) {
 }
 
 fn write_commands(page: &mut String, parent: &Command, path: &str) {
-    for command in parent.get_subcommands().filter(|command| command.get_name() != "help" && !command.is_hide_set()) {
+    for command in
+        parent.get_subcommands().filter(|command| command.get_name() != "help" && !command.is_hide_set())
+    {
         let level = if path == "muster" { "##" } else { "###" };
         let path = format!("{path} {}", command.get_name());
         let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
@@ -76,7 +79,12 @@ fn cli_reference_is_up_to_date() {
     let mut page = String::from(
         "# Command-line reference\n\n<!-- Generated from `muster --help` by `cargo test -p muster reference`. -->\n\n",
     );
-    write!(page, "```text\n{}\n```\n\nCommands that contact a node also accept:\n", cli.get_after_help().unwrap()).unwrap();
+    write!(
+        page,
+        "```text\n{}\n```\n\nCommands that contact a node also accept:\n",
+        cli.get_after_help().unwrap()
+    )
+    .unwrap();
     let status = cli.find_subcommand("status").unwrap();
     write_arguments(&mut page, status.get_arguments().filter(|arg| is_connection_option(arg)));
     write_commands(&mut page, &cli, "muster");

@@ -2,6 +2,7 @@
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_core::config::{Act, Given, GrayRule, Md5, Pieces};
+use muster_core::persist::outcome::UploadOutcome;
 use muster_core::persist::{Command, MAX_INLINE, UploadAct, split};
 use muster_raft::{ProposeError, Store};
 use tokio::sync::{Mutex, MutexGuard};
@@ -58,7 +59,7 @@ impl Ahead {
         let count = u32::try_from(chunks.len()).unwrap_or(u32::MAX);
         // The leader refuses this unless all chunks fit.
         let begin = Command::Upload(UploadAct::Begin { id, chunks: count, bytes: text.len() as u64 });
-        let (form, commands) = match store.propose(begin).await {
+        let (form, commands) = match store.execute::<UploadOutcome>(begin).await {
             Ok(_) => {
                 let chunk = |(number, text): (u32, &str)| {
                     Command::Upload(UploadAct::Chunk { id, number, text: text.to_owned() })
@@ -71,7 +72,9 @@ impl Ahead {
             }
             Err(error) => return Err(error),
         };
-        let sent = stream::iter(commands).map(|command| store.propose(command)).buffered(AT_ONCE);
+        let sent =
+            stream::iter(commands).map(|command| store.execute::<UploadOutcome>(command)).buffered(AT_ONCE);
+        // A chunk that was refused makes the commit fail, which reports it.
         match sent.try_for_each(|_| std::future::ready(Ok(()))).await {
             Ok(()) => Ok(Some(Sent { form, _place: place })),
             Err(ProposeError::Unstorable { .. }) => Ok(None),

@@ -83,7 +83,7 @@ impl HistoryLimit {
             matches!(counters, Some(Row::ConfigCounters(counters)) if counters.past_bytes > self.max_bytes);
         if is_over || self.fallback_bytes() < u64::MAX {
             // An empty trim finds out whether trims work, without the scans.
-            self.store.propose(Command::TrimHistory(Vec::new())).await?;
+            self.store.execute::<()>(Command::TrimHistory(Vec::new())).await?;
         }
         if !is_over {
             return Ok(());
@@ -99,7 +99,7 @@ impl HistoryLimit {
             let taken = page.into_iter().filter(|(_, key, bytes)| plan.takes(key, *bytes));
             let trims: Vec<_> = taken.map(|(through, key, _)| HistoryTrim { key, through }).collect();
             for batch in trims.chunks(HistoryTrim::MAX_RECORDS) {
-                self.store.propose(Command::TrimHistory(batch.to_vec())).await?;
+                self.store.execute::<()>(Command::TrimHistory(batch.to_vec())).await?;
             }
         }
         Ok(())

@@ -1,8 +1,10 @@
 use super::*;
+use crate::texts::LONG;
 use muster_core::Millis;
-use muster_core::config::Kind;
-use muster_core::persist::Change;
+use muster_core::config::{ConfigKey, Given, Kind, SyntaxCheck};
+use muster_core::persist::{Change, Row, RowKey};
 use muster_raft::{Feed, Follow, RaftOptions};
+use std::time::Duration;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 

@@ -2,8 +2,9 @@
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
 use super::{Listeners, Named, TRIES, invalid, reader};
+use crate::index::seen;
 use crate::listener_limit::ListenerLease;
-use crate::{Heard, Index, Listener, seen};
+use crate::{Heard, Index, Listener};
 use arcstr::ArcStr;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;

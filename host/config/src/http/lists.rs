@@ -1,15 +1,14 @@
 //! Sending lists of configurations. Few long ones are under way at a time, and each is encoded while it is read: however many
 //! clients ask for one and read nothing, the node holds no more than those few.
 
+use super::search_result::Listed;
 use super::slots::Slot;
 use super::views::{Basic, Item, Known};
-use muster_core::config::{Config, ConfigKey};
+use muster_protocols::http::ApiError;
 use muster_protocols::http::reply::{self, Body, enveloped};
 use muster_protocols::http::router::Outcome;
-use muster_protocols::http::{ApiError, Page};
 use serde::Serialize;
 use std::io::Write;
-use std::sync::Arc;
 
 /// Whether so many configurations, with so many bytes of texts, need a turn.
 pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
@@ -28,15 +27,6 @@ pub(super) async fn send_json<T: Serialize>(
         }));
     }
     super::offload_if(true, move || reply::json(&make())).await?
-}
-
-/// A page of what is searched for, with the texts where those are wanted.
-pub(super) struct Listed {
-    pub(super) total: usize,
-    pub(super) page: Page,
-    pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
-    /// of a long one, until it is sent
-    pub(super) turn: Option<Slot>,
 }
 
 /// What a list looks like.

@@ -10,6 +10,7 @@ mod listen;
 mod lists;
 mod namespaces;
 mod search;
+mod search_result;
 mod slots;
 mod text;
 mod transfer;

@@ -2,8 +2,9 @@
 
 use super::Call;
 use super::ask::{fresh, group_name, missing, namespace};
-use super::lists::{Listed, is_long};
+use super::lists::is_long;
 use super::offload_if;
+use super::search_result::Listed;
 use super::slots::Slot;
 use ::http::StatusCode;
 use muster_core::access::{Action, Place, Thing};

@@ -1,6 +1,6 @@
 //! Configurations as JSON, as each generation writes them. Source: Nacos `ConfigAllInfo`, `ConfigDetailInfo`, …
 
-use super::lists::Listed;
+use super::search_result::Listed;
 use muster_core::config::{Config, ConfigKey, GrayRule, Version};
 use muster_core::ids::PUBLIC;
 use serde::Serialize;

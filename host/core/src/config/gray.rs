@@ -1,6 +1,5 @@
 //! Versions for some readers, and which version a reader sees.
 
-use super::{Config, Version};
 use arcstr::ArcStr;
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
@@ -125,15 +124,6 @@ pub(super) fn parse_ip(text: &str) -> Option<IpAddr> {
     bare.parse().ok().map(|ip: IpAddr| ip.to_canonical())
 }
 
-/// A version for some readers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Gray {
-    /// whom it is for
-    pub rule: GrayRule,
-    /// what it is
-    pub version: Version,
-}
-
 /// Who reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reader<'a> {
@@ -147,49 +137,9 @@ pub struct Reader<'a> {
     pub labels: Option<&'a BTreeMap<ArcStr, ArcStr>>,
 }
 
-/// What a reader sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Visible<'a> {
-    /// the formal version
-    Formal(&'a Version),
-    /// a version of its own, by name
-    Gray(&'a str, &'a Gray),
-}
-
-impl<'a> Visible<'a> {
-    /// The version.
-    pub fn version(self) -> &'a Version {
-        match self {
-            Self::Formal(version) => version,
-            Self::Gray(_, gray) => &gray.version,
-        }
-    }
-
-    /// The name of a gray version; blank for the formal one.
-    pub fn name(self) -> &'a str {
-        match self {
-            Self::Formal(_) => "",
-            Self::Gray(name, _) => name,
-        }
-    }
-}
-
-impl Config {
-    /// The version that `reader` sees. Source: Nacos `ConfigQueryChainService`.
-    pub fn visible(&self, reader: Reader<'_>) -> Option<Visible<'_>> {
-        let own = self.gray.iter().filter(|(_, gray)| gray.rule.fits(reader));
-        let own = own.max_by_key(|(_, gray)| gray.rule.priority());
-        match own {
-            Some((name, gray)) => Some(Visible::Gray(name, gray)),
-            None if reader.wanted_tag.is_some() => None,
-            None => self.formal.as_ref().map(Visible::Formal),
-        }
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::{Kind, Md5};
+    use super::super::{Config, Gray, Kind, Md5, Version};
     use super::*;
     use crate::time::Millis;
 

@@ -13,20 +13,22 @@ mod quota;
 mod record;
 mod search;
 mod syntax;
+mod visible;
 
 pub use act::{Act, Edit, NamespaceAct, Pieces};
-pub use gray::{BETA, Gray, GrayRule, Reader, Visible};
+pub use gray::{BETA, GrayRule, Reader};
 pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use holding::{Held, Holding};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
 pub use limits::{Unfit, check, check_notes, check_rule};
 pub use quota::{Over, Quota, Quotas, Scope};
 pub use record::{
-    Appended, Config, Counters, Given, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace,
+    Appended, Config, Counters, Given, Gray, Keep, Kind, Md5, Namespace, Notes, Operation, Past, PastPlace,
     Version, listed, parse_tags,
 };
 pub use search::{Pattern, Search};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
+pub use visible::Visible;
 
 /// Gray versions of one configuration. Source: Nacos `nacos.config.gray.version.max.count`.
 pub const MOST_GRAY: usize = 10;

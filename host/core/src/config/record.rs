@@ -1,6 +1,6 @@
 //! What is kept of a configuration, of its past, and of a namespace.
 
-use super::{ConfigKey, Gray, GrayRule, MOST_TAGS};
+use super::{ConfigKey, GrayRule, MOST_TAGS};
 use crate::time::Millis;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -213,6 +213,15 @@ pub fn parse_tags(text: &str) -> Vec<Box<str>> {
 
 fn words(text: &str) -> impl Iterator<Item = Box<str>> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(Into::into)
+}
+
+/// A version for some readers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gray {
+    /// whom it is for
+    pub rule: GrayRule,
+    /// what it is
+    pub version: Version,
 }
 
 /// A configuration: everything but its texts.

@@ -1,7 +1,7 @@
 //! Which part of a body are parameters, by its `Content-Type`: the fields of a form, in either of its two encodings.
 
-use super::call::header_text;
 use super::error::ApiError;
+use super::header::header_text;
 use super::params::{MOST, check_charset};
 use bytes::Bytes;
 use futures_util::{FutureExt, stream};

@@ -1,14 +1,15 @@
 //! One request as a handler sees it.
 
+use super::catalog::{RouteCatalog, Version};
 use super::client_address::client_address;
 use super::credentials::{Presented, is_local};
 use super::error::ApiError;
+use super::header::header_text;
 use super::params::{Params, Spelling};
 use super::recorder::Recorder;
-use super::router::{Router, Version};
 use crate::access::{self, Denied};
 use bytes::Bytes;
-use http::header::{AsHeaderName, HeaderMap, HeaderName, USER_AGENT};
+use http::header::{HeaderMap, HeaderName, USER_AGENT};
 use http::request::Parts;
 use muster_core::access::{Action, Place, Right, Who};
 use muster_core::targets::Targets;
@@ -27,7 +28,7 @@ pub struct Asked<'a> {
     /// whose word on the address of a client is taken
     pub proxies: &'a Targets,
     /// the routes, with how requests to them went
-    pub router: &'a Router,
+    pub router: &'a dyn RouteCatalog,
     /// method, address and headers
     pub head: &'a Parts,
     /// the path behind the context path
@@ -157,11 +158,6 @@ impl Asked<'_> {
             Version::V2 | Version::V3 => Spelling::Strict,
         }
     }
-}
-
-/// Returns a header whose value is UTF-8. `HeaderValue::to_str` accepts only ASCII, which would make other text look absent.
-pub fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
-    std::str::from_utf8(headers.get(name)?.as_bytes()).ok()
 }
 
 /// See [`Asked::agent`].

@@ -1,7 +1,7 @@
 //! What a request says of who sends it, in all the places where clients put that, and whether it comes from this machine.
 //! Source: Nacos `HttpIdentityContextBuilder`.
 
-use super::call::header_text;
+use super::header::header_text;
 use super::params::Params;
 use crate::access::{Credentials, SIGNED, Signed};
 use base64::Engine;

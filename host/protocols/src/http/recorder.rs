@@ -1,6 +1,6 @@
 //! Who changed what.
 
-use super::router::Answer;
+use super::reply::Answer;
 use crate::access::{Everybody, Guard};
 use muster_core::access::Who;
 

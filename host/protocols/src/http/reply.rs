@@ -15,6 +15,10 @@ use std::task::{Context, Poll, ready};
 
 /// An answered request.
 pub type Reply = Response<Body>;
+/// What a handler answers.
+pub type Outcome = Result<Reply, ApiError>;
+/// What an asynchronous handler answers.
+pub type Answer<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain;charset=UTF-8");
 const JSON: HeaderValue = HeaderValue::from_static("application/json;charset=UTF-8");

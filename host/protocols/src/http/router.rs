@@ -1,11 +1,14 @@
 //! Which handler answers a method and path.
 
+pub use super::catalog::{Answered, CLASSES, RouteCatalog, Version};
+pub use super::reply::{Answer, Outcome};
+
 use super::call::{Asked, Call};
 use super::error::{ApiError, Dialect};
 use super::reply::Reply;
 use crate::pace::{Pace, Paces};
 use http::{Method, StatusCode};
-use muster_base::tally::{Tallied, Tally};
+use muster_base::tally::Tally;
 use muster_core::access::{Action, Right, Thing};
 use std::collections::HashMap;
 use std::ops::Range;
@@ -13,10 +16,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a handler answers.
-pub type Outcome = Result<Reply, ApiError>;
-/// What an asynchronous handler answers.
-pub type Answer<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
 /// A reply that comes when something has happened.
 pub type Hold = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
@@ -121,9 +120,6 @@ impl Methods {
     }
 }
 
-/// Classes of statuses, as metrics call them.
-pub const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
-
 /// How requests went, by class of status.
 #[derive(Debug, Default)]
 pub struct Answers(Tally<{ CLASSES.len() }>);
@@ -133,27 +129,6 @@ impl Answers {
     pub fn count(&self, status: StatusCode, took: Duration) {
         self.0.add(usize::from(status.as_u16() / 100).saturating_sub(2), took);
     }
-}
-
-/// How requests to one route went.
-pub struct Answered<'a> {
-    /// the methods that it takes
-    pub method: &'static str,
-    /// its pattern, never what a client sent
-    pub route: &'a str,
-    /// by [`CLASSES`]
-    pub tallied: Tallied<{ CLASSES.len() }>,
-}
-
-/// The generation of the API: names, truth values and required parameters differ.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Version {
-    /// grouped names, loose truth values
-    V1,
-    /// bare names with a separate group
-    V2,
-    /// as v2
-    V3,
 }
 
 /// Which setting switches an old API off. Source: Nacos 3 `ApiCompatibilityFilter`.
@@ -390,6 +365,16 @@ impl Router {
         all.filter_map(|(method, route, answers)| {
             Some(Answered { method, route, tallied: answers.0.read()? })
         })
+    }
+}
+
+impl RouteCatalog for Router {
+    fn declared(&self) -> Box<dyn Iterator<Item = (&'static str, &str, Right)> + '_> {
+        Box::new(Self::declared(self))
+    }
+
+    fn answered(&self) -> Box<dyn Iterator<Item = Answered<'_>> + '_> {
+        Box::new(Self::answered(self))
     }
 }
 

@@ -19,13 +19,11 @@ use muster_config::Configs;
 use muster_core::naming::{Counters, DistroCounters};
 use muster_core::rollout::Stage;
 use muster_protocols::grpc::{self, GrpcCounters};
-use muster_protocols::http::Call;
 use muster_protocols::http::error::{ApiError, Dialect};
-use muster_protocols::http::reply;
-use muster_protocols::http::router::{CLASSES, Family, GET, Outcome, Router, Routes, Version};
+use muster_protocols::http::router::{CLASSES, Family, GET, Outcome, RouteCatalog, Routes, Version};
+use muster_protocols::http::{Call, reply};
 use muster_protocols::later;
-use muster_raft::Role;
-use muster_raft::Store;
+use muster_raft::{Role, Store};
 use muster_registry::lookup::{LookupHandle, LookupProgress};
 use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::{CandidateView, Rollouts, View};
@@ -223,7 +221,7 @@ fn of_links(text: &mut Text, links: &LinkCounters) {
     text.one(&all::PEER_DROPPED, links.dropped);
 }
 
-fn of_http(text: &mut Text, router: &Router) {
+fn of_http(text: &mut Text, router: &dyn RouteCatalog) {
     let mut requests = text.metric(&all::HTTP_REQUESTS);
     for one in router.answered() {
         for (class, count) in CLASSES.iter().zip(one.tallied.outcomes).filter(|(_, count)| *count > 0) {

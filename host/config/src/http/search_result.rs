@@ -1,0 +1,15 @@
+//! One page of the configurations that a search has found.
+
+use super::slots::Slot;
+use muster_core::config::{Config, ConfigKey};
+use muster_protocols::http::Page;
+use std::sync::Arc;
+
+/// A page of what is searched for, with the texts where those are wanted.
+pub(super) struct Listed {
+    pub(super) total: usize,
+    pub(super) page: Page,
+    pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
+    /// of a long one, until it is sent
+    pub(super) turn: Option<Slot>,
+}
