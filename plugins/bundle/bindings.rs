@@ -1,5 +1,8 @@
-//! Makes the SDK's bindings from `wit/`, for the test that compares them with those that are kept in `sdk/src/bindings`.
-//! Here, because a build script may use wit-bindgen without changing what the rest of the workspace is built from.
+//! Generates the SDK's bindings from `wit/`, for the test that compares them with those committed in
+//! `sdk/src/bindings`.
+//!
+//! This is part of a build script so that wit-bindgen does not affect the dependencies of the rest of the
+//! workspace.
 
 use std::fs;
 use std::path::Path;
@@ -10,11 +13,11 @@ const TYPES: (&str, &str) = ("muster:plugin/types@0.1.4", "crate::bindings::abou
 const TLS: (&str, &str) = ("muster:plugin/tls@0.1.4", "crate::bindings::prober::muster::plugin::tls");
 const FETCH: (&str, &str) = ("muster:plugin/fetch@0.1.4", "crate::bindings::prober::muster::plugin::fetch");
 
-/// The modules, and what each takes from another one.
+/// The modules to generate, each with the interfaces that it reuses from other modules.
 const MODULES: [(&str, &[(&str, &str)]); 4] =
     [("about", &[]), ("prober", &[TYPES]), ("lookup", &[TYPES, TLS, FETCH]), ("filter", &[TYPES])];
 
-/// Writes all modules to `folder`.
+/// Writes all modules to `dir`.
 pub(crate) fn write(root: &Path, folder: &Path) -> Result<(), super::Failure> {
     fs::create_dir_all(folder)?;
     for (module, with) in MODULES {
@@ -43,6 +46,6 @@ fn generated(root: &Path, module: &str, with: &[(&str, &str)]) -> Result<Vec<u8>
     };
     let mut files = Files::default();
     options.build().generate(&mut resolve, world, &mut files)?;
-    let (_, text) = files.iter().next().ok_or("wit-bindgen made nothing")?;
+    let (_, text) = files.iter().next().ok_or("wit-bindgen generated no files")?;
     Ok(text.to_vec())
 }

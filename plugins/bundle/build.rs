@@ -1,10 +1,10 @@
-//! Compiles every plugin beside this crate to a component, in one nested cargo run.
+//! Compiles all bundled plugins to components in one nested Cargo build.
 //!
-//! A plugin is a folder of `plugins/` with a `plugin.toml`; its package is `muster-` and the folder's name. The
-//! nested run has its own folder below the target folder, and with it its own lock: the outer run holds the other
-//! one for as long as this script runs.
+//! A plugin is a directory in `plugins/` with a `plugin.toml`; its package is `muster-<directory>`. The
+//! nested build uses its own target directory, because the outer build holds the lock on the main one while
+//! this script runs.
 
-#![allow(clippy::print_stdout, reason = "a build script speaks to cargo through its output")]
+#![allow(clippy::print_stdout, reason = "build scripts communicate with Cargo through stdout")]
 
 mod bindings;
 
@@ -17,8 +17,8 @@ use std::process::{Command, exit};
 const TARGET: &str = "wasm32-wasip2";
 const PROFILE: &str = "plugin";
 
-/// What the outer run sets for itself and a build for another target must not inherit: flags for this machine,
-/// the wrapper that makes a run of clippy, the outer folders.
+/// Variables that the wasm build must not inherit: native flags, the Clippy wrapper and the outer target
+/// directory.
 const NOT_INHERITED: [&str; 10] = [
     "CARGO_BUILD_RUSTFLAGS",
     "CARGO_BUILD_TARGET",
@@ -73,7 +73,7 @@ fn variable(name: &str) -> Result<String, Failure> {
     value.into_string().map_err(|_| format!("{name} is not UTF-8").into())
 }
 
-/// All plugins, in the order of their folders.
+/// Returns all plugins, sorted by directory.
 fn find(folder: &Path) -> Result<Vec<Plugin>, Failure> {
     let mut plugins = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -92,7 +92,7 @@ fn find(folder: &Path) -> Result<Vec<Plugin>, Failure> {
     Ok(plugins)
 }
 
-/// The text of `key` in `[plugin]`, which comes first. The host parses the manifest in full.
+/// Returns the string value of `key` in the `[plugin]` table. Only the host parses the manifest in full.
 fn value_of(manifest: &str, key: &str) -> Option<String> {
     let section = manifest.split_once("[plugin]")?.1;
     let section = section.split("\n[").next()?;
@@ -100,7 +100,7 @@ fn value_of(manifest: &str, key: &str) -> Option<String> {
     Some(line.trim().split('"').nth(1)?.to_owned())
 }
 
-/// Everything that a component is made of.
+/// Tells Cargo to rerun this script when an input of a component changes.
 fn watch(root: &Path, plugins: &[Plugin]) {
     for path in ["Cargo.toml", "Cargo.lock", "wit", "sdk/src", "sdk/wit", "sdk/Cargo.toml"] {
         println!("cargo::rerun-if-changed={}", root.join(path).display());
@@ -114,7 +114,7 @@ fn watch(root: &Path, plugins: &[Plugin]) {
     println!("cargo::rerun-if-changed=bindings.rs");
 }
 
-/// Says how to get the target when the toolchain lacks it.
+/// Fails with installation instructions if the wasm target is missing.
 fn have_target() -> Result<(), Failure> {
     let asked = Command::new(variable("RUSTC")?)
         .args(["--print", "target-libdir", "--target", TARGET])
@@ -140,7 +140,7 @@ fn target_folder(out: &Path) -> PathBuf {
     build.and_then(|build| build.ancestors().nth(2)).unwrap_or(out).to_owned()
 }
 
-/// The lock file needs no `--locked` here: the outer run has just brought it up to date.
+/// Builds the plugins. `--locked` is unnecessary: the outer build has just updated the lock file.
 fn compile(root: &Path, built: &Path, plugins: &[Plugin]) -> Result<(), Failure> {
     let mut cargo = Command::new(variable("CARGO")?);
     cargo
@@ -161,10 +161,10 @@ fn compile(root: &Path, built: &Path, plugins: &[Plugin]) -> Result<(), Failure>
     if result.status.success() {
         return Ok(());
     }
-    Err(format!("the plugins do not compile:\n{}", String::from_utf8_lossy(&result.stderr)).into())
+    Err(format!("failed to compile the plugins:\n{}", String::from_utf8_lossy(&result.stderr)).into())
 }
 
-/// Keeps the component with this build's output, and gives its line of the list.
+/// Copies the component to `out` and returns its entry in the generated list.
 fn bundle(plugin: &Plugin, built: &Path, out: &Path) -> Result<String, Failure> {
     let file = format!("{}.wasm", plugin.package.replace('-', "_"));
     let component = out.join(&file);
@@ -173,7 +173,7 @@ fn bundle(plugin: &Plugin, built: &Path, out: &Path) -> Result<String, Failure> 
     let mut line = String::new();
     writeln!(
         line,
-        "    Bundled {{ name: {:?}, kind: {:?}, wasm: include_bytes!({:?}), manifest: include_str!({:?}) }},",
+        "    BundledPlugin {{ name: {:?}, kind: {:?}, wasm: include_bytes!({:?}), manifest: include_str!({:?}) }},",
         plugin.name,
         plugin.kind,
         component,

@@ -1,7 +1,7 @@
-//! What wit-bindgen makes of `wit/since_v0.1.4`: the plugin's side of the contract, kept by `tests/bindings.rs`. The
-//! rest of the crate gives it a shape that is pleasant to write against.
+//! Guest bindings that wit-bindgen generates from `wit/since_v0.1.4`. `plugins/bundle/tests/bindings.rs`
+//! checks that they are up to date. The rest of the crate wraps them in an idiomatic API.
 
-/// `describe`, `validate`, the shared words and what the host offers to every plugin.
+/// `describe`, `validate`, shared types and the host functions available to every plugin.
 #[rustfmt::skip]
 pub mod about;
 /// Push filters.

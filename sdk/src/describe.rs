@@ -1,9 +1,9 @@
-//! Builders of what a plugin says about itself.
+//! Builders for descriptors, settings and errors.
 
 use crate::bindings::about::muster::plugin::types::{Descriptor, Fault, Kind, Problem, Setting};
 
 impl Descriptor {
-    /// A plugin without settings. `name` is the word that selects it, `version` its own semver.
+    /// Creates a descriptor without settings. `name` selects the plugin; `version` is its semantic version.
     pub fn new(name: &str, version: &str, summary: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -13,7 +13,7 @@ impl Descriptor {
         }
     }
 
-    /// The same with one more setting.
+    /// Adds a setting.
     #[must_use]
     pub fn setting(mut self, setting: Setting) -> Self {
         self.settings.push(setting);
@@ -26,39 +26,39 @@ impl Setting {
         Self { key: key.to_owned(), kind, required: false, default: None, summary: summary.to_owned() }
     }
 
-    /// Any text.
+    /// Declares a text setting.
     pub fn text(key: &str, summary: &str) -> Self {
         Self::of_kind(key, Kind::Text, summary)
     }
 
-    /// A whole number within inclusive bounds.
+    /// Declares an integer setting with inclusive bounds.
     pub fn integer(key: &str, low: i32, high: i32, summary: &str) -> Self {
         Self::of_kind(key, Kind::Integer((low, high)), summary)
     }
 
-    /// `true` or `false`.
+    /// Declares a setting that is `true` or `false`.
     pub fn boolean(key: &str, summary: &str) -> Self {
         Self::of_kind(key, Kind::Boolean, summary)
     }
 
-    /// One of `words`.
+    /// Declares a setting whose value is one of `choices`.
     pub fn choice(key: &str, words: &[&str], summary: &str) -> Self {
         Self::of_kind(key, Kind::Choice(words.iter().map(|&word| word.to_owned()).collect()), summary)
     }
 
-    /// Text that the host never logs and never returns.
+    /// Declares a secret: text that the host never logs or returns.
     pub fn secret(key: &str, summary: &str) -> Self {
         Self::of_kind(key, Kind::Secret, summary)
     }
 
-    /// The same, and it must be given.
+    /// Marks the setting as required.
     #[must_use]
     pub fn required(mut self) -> Self {
         self.required = true;
         self
     }
 
-    /// The same, and this is passed when it is not given.
+    /// Sets the value that the host passes if the setting is omitted.
     #[must_use]
     pub fn default(mut self, text: &str) -> Self {
         self.default = Some(text.to_owned());
@@ -67,7 +67,8 @@ impl Setting {
 }
 
 impl Problem {
-    /// Something wrong with the setting `key`: say what is wrong and what would be right.
+    /// Creates a validation error for the setting `key`. The message should say what is wrong and what is
+    /// expected.
     pub fn new(key: &str, message: impl Into<String>) -> Self {
         Self { key: key.to_owned(), message: message.into() }
     }
@@ -80,7 +81,7 @@ impl From<Problem> for Fault {
 }
 
 impl Fault {
-    /// Something that the plugin cannot explain or did not expect.
+    /// Creates a fault for an unexpected error in the plugin.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::Internal(message.into())
     }

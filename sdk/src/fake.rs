@@ -1,5 +1,10 @@
-//! A host made of plain Rust, for unit tests of a plugin on the machine itself: scripted connections and HTTP
-//! exchanges, files, a list of instances, and a clock that moves only when the script says so.
+//! Test doubles for unit-testing a plugin natively, without a wasm host.
+//!
+//! - [`FakeNet`] and [`Script`] script connections and HTTP responses for health checks. Time advances only
+//!   as scripted.
+//! - [`StdNet`] connects a health check to a real server.
+//! - [`FakeSources`] provides files, endpoints and DNS records for member lookups.
+//! - [`FakeView`] and [`FakeSubscriber`] provide the inputs of push filters.
 
 mod connection;
 mod net;
@@ -20,7 +25,7 @@ thread_local! {
     static LOG: RefCell<Vec<(Level, String)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// What the plugin has logged on this thread since this was last asked.
+/// Returns and clears the lines that the plugin has logged on this thread.
 pub fn logged() -> Vec<(Level, String)> {
     LOG.take()
 }

@@ -1,4 +1,6 @@
-//! Writing a health check: it looks at one instance once and says what it saw.
+//! API for health check plugins, which probe one instance and return a [`Verdict`].
+//!
+//! Implement [`HealthCheck`] and export it with [`export_health_check!`](crate::export_health_check).
 
 use crate::bindings::{about, prober};
 use std::marker::PhantomData;
@@ -13,26 +15,28 @@ pub use crate::tls::Tls;
 pub use std::io::{Read, Write};
 pub use std::time::Duration;
 
-/// One kind of health check. The type is only a name: a check keeps nothing between calls.
+/// A health check plugin. The type is never instantiated: a check keeps no state between calls.
 pub trait HealthCheck {
-    /// The word that selects it, and the settings that it takes.
+    /// Returns the plugin's name, version and settings.
     fn describe() -> Descriptor;
 
-    /// What is wrong with settings that each fit their description, such as two that exclude each other.
+    /// Returns problems that the descriptor cannot express, such as mutually exclusive settings.
+    ///
+    /// The host has already validated each value against the descriptor.
     fn validate(settings: &Settings) -> Vec<Problem> {
         let _ = settings;
         Vec::new()
     }
 
-    /// Looks at the target once.
+    /// Probes the target once.
     ///
     /// # Errors
-    /// The check itself could not be done. Says nothing about the target, whose health stays as it is. What
-    /// a target does wrong, however strange, is a [`Verdict`].
+    /// Returns a [`Fault`] if the check itself could not run; the target's health then stays unchanged.
+    /// Report any misbehaviour of the target as a [`Verdict`] instead.
     fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault>;
 }
 
-/// Joins a [`HealthCheck`] to the component's exports.
+/// Adapts a [`HealthCheck`] to the component's exports.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Plugin<T>(PhantomData<T>);
@@ -53,7 +57,8 @@ impl<T: HealthCheck> prober::exports::muster::plugin::prober::Guest for Plugin<T
     }
 }
 
-/// Makes the crate a health check component. Built for the machine itself it only checks the type.
+/// Exports a [`HealthCheck`] type as the crate's component. In a native build, only checks that the type
+/// implements the trait.
 #[macro_export]
 macro_rules! export_health_check {
     ($check:ty) => {
@@ -66,7 +71,8 @@ macro_rules! export_health_check {
     };
 }
 
-/// One half of a world. Only for wasm: two plugins linked into one native test would export the same names.
+/// Exports one interface of a world. Does so only on wasm, because two plugins in one native test would
+/// export the same symbols.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! export_part {

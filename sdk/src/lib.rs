@@ -1,6 +1,6 @@
-//! What a plugin author sees: one trait and one export macro per plugin kind.
+//! SDK for writing Muster plugins in Rust. Each plugin kind has one trait and one export macro.
 //!
-//! A probe, whole:
+//! See [`health_check`], [`member_lookup`] and [`push_filter`]. This is a complete health check:
 //!
 //! ```
 //! use muster_sdk::health_check::*;
@@ -9,13 +9,13 @@
 //!
 //! impl HealthCheck for Greets {
 //!     fn describe() -> Descriptor {
-//!         Descriptor::new("GREETS", "0.1.0", "the server says something first")
+//!         Descriptor::new("GREETS", "0.1.0", "the server sends a greeting")
 //!     }
 //!
 //!     fn check(_: &Target, _: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
 //!         Ok(match net.connect(None).map(|mut c| c.read(&mut [0; 64])) {
 //!             Ok(Ok(1..)) => Verdict::passed(),
-//!             Ok(_) => Verdict::failed("greets.silent", "connected, but nothing came"),
+//!             Ok(_) => Verdict::failed("greets.silent", "connected, but received no data"),
 //!             Err(error) => Verdict::failed("greets.no-connection", error.reason()),
 //!         })
 //!     }
@@ -25,8 +25,8 @@
 //! # fn main() {}
 //! ```
 //!
-//! Built with `cargo build --target wasm32-wasip2`, the crate (a `cdylib`) is a component that a node loads.
-//! Built for the machine itself, its logic runs in ordinary unit tests against [`fake`].
+//! Build the crate as a `cdylib` with `cargo build --target wasm32-wasip2` to get a component that a node can
+//! load. In a native build, you can unit-test the plugin with the test doubles in [`fake`].
 
 #[allow(
     missing_docs,
@@ -36,7 +36,7 @@
     clippy::allow_attributes_without_reason,
     clippy::panic,
     clippy::unwrap_used,
-    reason = "generated: the component ABI is raw pointers, and the documentation is in the WIT"
+    reason = "generated code: the component ABI uses raw pointers, and the WIT has the documentation"
 )]
 #[doc(hidden)]
 pub mod bindings;
@@ -48,7 +48,7 @@ pub mod member_lookup;
 pub mod nacos;
 mod net;
 pub mod push_filter;
-#[allow(unsafe_code, reason = "allocates for the component ABI, which is raw pointers")]
+#[allow(unsafe_code, reason = "allocates for the component ABI, which uses raw pointers")]
 #[doc(hidden)]
 pub mod rt;
 mod settings;
@@ -56,12 +56,12 @@ mod target;
 mod tls;
 mod verdict;
 
-/// The examples of the reference are run as those here.
+/// Runs the examples of the API reference as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/rust-api.md")]
 mod reference {}
 
-/// What the export macros check in a native build.
+/// Trait bound assertions that the export macros use in native builds.
 #[doc(hidden)]
 pub mod assert_part {
     use crate::bindings;

@@ -1,26 +1,26 @@
-//! Lines for the node's log. At most 512 bytes a line and 16 lines a call are kept.
+//! Writes to the node's log. The host keeps at most 512 bytes per line and 16 lines per call.
 //!
 //! Never log a setting of kind `secret`.
 
 #[cfg(target_family = "wasm")]
 use crate::bindings::about::muster::plugin::host;
 
-/// For who works on the plugin.
+/// Logs a detail for plugin developers.
 pub fn debug(message: &str) {
     write(Level::Debug, message);
 }
 
-/// For who follows what happens.
+/// Logs a normal event.
 pub fn info(message: &str) {
     write(Level::Info, message);
 }
 
-/// Something is degraded.
+/// Logs a degraded condition.
 pub fn warn(message: &str) {
     write(Level::Warn, message);
 }
 
-/// Someone must act.
+/// Logs an error that needs an operator's attention.
 pub fn error(message: &str) {
     write(Level::Error, message);
 }

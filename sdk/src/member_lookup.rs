@@ -1,4 +1,6 @@
-//! Writing a member lookup: it says which servers form the cluster.
+//! API for member lookup plugins, which discover the members of the cluster.
+//!
+//! Implement [`MemberLookup`] and export it with [`export_member_lookup!`](crate::export_member_lookup).
 
 use crate::bindings::lookup::muster::plugin::{files, names};
 use crate::bindings::prober::muster::plugin::fetch;
@@ -14,21 +16,22 @@ pub use files::{Content, FileError};
 pub use names::{NameError, Service};
 pub use std::time::Duration;
 
-/// One way to find members. The type is only a name: what must survive a call is the cookie.
+/// A member lookup plugin. The type is never instantiated: keep state between calls in the cookie.
 pub trait MemberLookup {
-    /// The word that selects it, and the settings that it takes.
+    /// Returns the plugin's name, version and settings.
     fn describe() -> Descriptor;
 
-    /// What is wrong with settings that each fit their description.
+    /// Returns problems that the descriptor cannot express. The host has already validated each value against
+    /// the descriptor.
     fn validate(settings: &Settings) -> Vec<Problem> {
         let _ = settings;
         Vec::new()
     }
 
-    /// Looks once. `cookie` is what the last changed answer held.
+    /// Looks up the current members. `cookie` is the one returned with the last changed list, if any.
     ///
     /// # Errors
-    /// It could not look; the host keeps the list it has and asks again.
+    /// Returns a [`Fault`] if the lookup failed. The host keeps the previous list and retries.
     fn find(
         node: &ThisNode,
         settings: &Settings,
@@ -37,37 +40,38 @@ pub trait MemberLookup {
     ) -> Result<Answer, Fault>;
 }
 
-/// What a member lookup can read: the files, the endpoints and the names in DNS that its manifest grants.
+/// Access to the files, HTTP endpoints and DNS names that the manifest grants.
 pub trait Sources {
-    /// One HTTP exchange with the endpoint whose URL is in the setting `endpoint`.
+    /// Sends an HTTP request to the URL in the setting `endpoint`.
     ///
     /// # Errors
-    /// There was no response.
+    /// Fails if no response was received.
     fn fetch(&self, endpoint: &str, request: &Request) -> Result<Response, FetchError>;
 
-    /// A file of the node's configuration folder.
+    /// Reads a file in the node's configuration directory.
     ///
     /// # Errors
-    /// It cannot be read, or the manifest does not name it.
+    /// Fails if the file cannot be read or the manifest does not grant it.
     fn read(&self, name: &str) -> Result<Content, FileError>;
 
-    /// A and AAAA records of the name in the setting `key`, in order.
+    /// Resolves the A and AAAA records of the name in the setting `key`, in order.
     ///
     /// # Errors
-    /// There are none, or nobody could be asked.
+    /// Fails if there are no records or the DNS query fails.
     fn addresses(&self, key: &str) -> Result<Vec<String>, NameError>;
 
-    /// SRV records of the name in the setting `key` with the addresses of their targets, by priority, target and port.
+    /// Resolves the SRV records of the name in the setting `key`, with the addresses of their targets, sorted
+    /// by priority, target and port.
     ///
     /// # Errors
-    /// There are none, or nobody could be asked.
+    /// Fails if there are no records or the DNS query fails.
     fn services(&self, key: &str) -> Result<Vec<Service>, NameError>;
 
-    /// The time until the host ends this call.
+    /// Returns the time remaining until the call's deadline.
     fn remaining(&self) -> Duration;
 }
 
-/// Files, endpoints and names as the host gives them.
+/// The host's implementation of [`Sources`].
 #[derive(Clone, Copy, Debug)]
 pub struct HostSources;
 
@@ -94,30 +98,30 @@ impl Sources for HostSources {
 }
 
 impl Member {
-    /// A member without metadata; no port means the node's main port setting.
+    /// Creates a member without metadata. If `port` is `None`, the node uses its own main port.
     pub fn new(address: impl Into<String>, port: Option<u16>) -> Self {
         Self { address: address.into(), port, metadata: Vec::new() }
     }
 }
 
 impl Answer {
-    /// A new list. `cookie` comes back on the next call, which is due after `next`.
+    /// Reports a new member list. The host calls again after `next` and passes `cookie` back.
     pub fn members(members: Vec<Member>, cookie: impl Into<Vec<u8>>, next: Duration) -> Self {
         Self::Changed(Members { members, cookie: cookie.into(), next_ms: millis(next) })
     }
 
-    /// The last list still holds; the next call is due after `next`.
+    /// Reports that the list is unchanged. The host calls again after `next`.
     pub fn same(next: Duration) -> Self {
         Self::Unchanged(millis(next))
     }
 }
 
-/// Whole milliseconds.
+/// Converts to whole milliseconds, saturating.
 fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// Joins a [`MemberLookup`] to the component's exports.
+/// Adapts a [`MemberLookup`] to the component's exports.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Plugin<T>(PhantomData<T>);
@@ -142,7 +146,8 @@ impl<T: MemberLookup> lookup::exports::muster::plugin::lookup::Guest for Plugin<
     }
 }
 
-/// Makes the crate a member lookup component. Built for the machine itself it only checks the type.
+/// Exports a [`MemberLookup`] type as the crate's component. In a native build, only checks that the type
+/// implements the trait.
 #[macro_export]
 macro_rules! export_member_lookup {
     ($lookup:ty) => {

@@ -1,32 +1,32 @@
-//! Nacos's member list format, the text of `cluster.conf` and of an address server.
+//! Parser for Nacos's member list format, used by `cluster.conf` and address servers.
 
 use crate::member_lookup::Member;
 use std::borrow::Cow;
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// An entry that is no address.
+/// Error for a member list entry that is not a valid address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadEntry {
-    /// counted from 1
+    /// Line number, starting at 1.
     pub line: usize,
-    /// as it was written
+    /// The entry as written, truncated to 128 characters.
     pub entry: String,
 }
 
 impl fmt::Display for BadEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // what cannot be seen is shown by its number
+        // Escape invisible characters.
         let entry = self.entry.escape_debug();
-        write!(f, "line {}: '{entry}' is no host, host:port or [v6]:port{}", self.line, hint(&self.entry))
+        write!(f, "line {}: '{entry}' is not a host, host:port or [v6]:port{}", self.line, hint(&self.entry))
     }
 }
 
-/// What was probably meant, for the commoner slips.
+/// Returns a hint for common mistakes, or an empty string.
 fn hint(entry: &str) -> String {
     let odd = entry.chars().find(|c| !c.is_ascii_graphic() && *c != ' ');
     if let Some(odd) = odd {
-        return format!("; it holds the character U+{:04X}", u32::from(odd));
+        return format!("; it contains the character U+{:04X}", u32::from(odd));
     }
     if let Some((scheme, rest)) = entry.split_once("://") {
         let host = rest.split('/').next().unwrap_or_default();
@@ -40,7 +40,7 @@ fn hint(entry: &str) -> String {
     }
 }
 
-/// What would be an IPv6 address and a port if there were brackets.
+/// Parses `entry` as an unbracketed IPv6 address followed by a port.
 fn v6_and_port(entry: &str) -> Option<(Ipv6Addr, u16)> {
     let (address, port) = entry.rsplit_once(':')?;
     let port = port.parse().ok().filter(|_| port.bytes().all(|digit| digit.is_ascii_digit()))?;
@@ -49,10 +49,10 @@ fn v6_and_port(entry: &str) -> Option<(Ipv6Addr, u16)> {
 
 impl std::error::Error for BadEntry {}
 
-/// The text of a list as it came: UTF-8, or UTF-16 where a byte-order mark says so, as some editors and shells of Windows
+/// Decodes a member list as UTF-8, or as UTF-16 if it starts with that byte-order mark, as some Windows tools
 /// write it.
 ///
-/// What cannot be read becomes U+FFFD, which [`members`] refuses with its line.
+/// Invalid sequences become U+FFFD, which [`members`] rejects with the line number.
 pub fn text(bytes: &[u8]) -> Cow<'_, str> {
     let units = |read: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes[2..].as_chunks::<2>();
@@ -67,13 +67,15 @@ pub fn text(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Reads a list: one member a line or several with commas between them, `#` comments, an optional port each.
-/// Duplicates are dropped; the order stays. A `?name=value` tail of old files is ignored.
+/// Parses a member list.
+///
+/// Entries are `host` or `host:port`, separated by line breaks or commas; `#` starts a comment. Duplicates
+/// are removed and the order is preserved. A legacy `?name=value` suffix is ignored.
 ///
 /// Source: Nacos `EnvUtil.analyzeClusterConf` and `MemberUtil.singleParse`.
 ///
 /// # Errors
-/// The first entry that is no address. A list without it would be a smaller cluster than was meant.
+/// Returns the first invalid entry. Skipping it would silently shrink the cluster.
 pub fn members(text: &str) -> Result<Vec<Member>, BadEntry> {
     let mut members = Vec::new();
     for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
@@ -89,7 +91,7 @@ pub fn members(text: &str) -> Result<Vec<Member>, BadEntry> {
     Ok(members)
 }
 
-/// One entry without spaces around it.
+/// Parses one trimmed entry.
 fn member(entry: &str) -> Option<Member> {
     let entry = entry.split('?').next().unwrap_or_default().trim();
     if let Some(rest) = entry.strip_prefix('[') {
@@ -105,7 +107,7 @@ fn member(entry: &str) -> Option<Member> {
     Some(Member::new(host, after_colon(port)?))
 }
 
-/// What follows a host: nothing, or a colon and a port.
+/// Parses the text after a host: either nothing or `:port`.
 fn after_colon(text: &str) -> Option<Option<u16>> {
     if text.is_empty() {
         return Some(None);
@@ -114,16 +116,18 @@ fn after_colon(text: &str) -> Option<Option<u16>> {
     (port != 0).then_some(Some(port))
 }
 
-/// Whether an IPv6 address without brackets may as well be a shorter one and a port, such as `fd00::7:8848`. Nobody can tell
-/// which was meant, and the wrong guess is a member that is never reached; with brackets either is clear. Ports of
-/// servers have four digits or more, and an address that ends as network cards make it (EUI-64) is complete.
+/// Returns whether an unbracketed IPv6 address could also be a shorter address and a port, such as
+/// `fd00::7:8848`.
+///
+/// A wrong guess would give an unreachable member, so such entries need brackets. Server ports are assumed to
+/// be at least 1024, and EUI-64 addresses to be complete.
 fn may_hold_port(entry: &str, address: Ipv6Addr) -> bool {
     let is_made = address.octets()[11..13] == [0xff, 0xfe];
     !is_made && v6_and_port(entry).is_some_and(|(_, port)| port >= 1024)
 }
 
-/// A name or an IPv4 address; underscores are common in container networks. What ends in a number is meant as an address,
-/// since no name of the internet does.
+/// Returns whether `host` is a host name or an IPv4 address. Underscores are allowed because container
+/// networks use them. A host with a numeric last label must be a valid address.
 fn is_host(host: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     let bare = host.strip_suffix('.').unwrap_or(host);
@@ -134,7 +138,8 @@ fn is_host(host: &str) -> bool {
     is_name && (!is_number || host.parse::<Ipv4Addr>().is_ok())
 }
 
-/// A short word that differs when the bytes do: FNV-1a of 64 bits and the length. Not against an adversary.
+/// Returns a short fingerprint for detecting changes: the 64-bit FNV-1a hash and the length. Not
+/// cryptographically secure.
 pub fn stamp(bytes: &[u8]) -> String {
     let mix = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     let hash = bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix);
@@ -229,7 +234,7 @@ mod tests {
         }
         let cut = utf16(u16::to_le_bytes);
         assert!(members(&text(&cut[..cut.len() - 11])).is_err());
-        // without a mark
+        // No byte-order mark.
         assert!(members(&text(&utf16(u16::to_le_bytes)[2..])).is_err());
     }
 

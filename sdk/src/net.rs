@@ -1,4 +1,4 @@
-//! Connections to the target, and HTTP exchanges.
+//! TCP connections and HTTP requests for health checks.
 
 use crate::bindings::about::muster::plugin::{host, types::Problem};
 use crate::bindings::prober::exports::muster::plugin::prober::Verdict;
@@ -10,113 +10,122 @@ use std::time::Duration;
 pub use dial::DialError;
 pub use fetch::{FetchError, Request, Response};
 
-/// The most bytes that the host gives for one read.
+/// Maximum number of bytes that the host returns from one read.
 const READ_MAX: usize = 64 << 10;
 
-/// What a health check can reach: its target, and what its manifest asks for and the operator of the node grants.
+/// Network access for a health check: its target, and any endpoints that the manifest requests and the
+/// operator grants.
 pub trait Net {
-    /// What [`connect`](Self::connect) gives.
+    /// The connection type that [`connect`](Self::connect) returns.
     type Connection: Connection;
 
-    /// Connects to the target; no timeout means the rest of the call's time.
+    /// Opens a TCP connection to the target. Without a `timeout`, waits until the call's deadline.
     ///
     /// # Errors
-    /// As the host saw it.
+    /// Returns the reason why the connection failed. [`DialError::verdict`] converts it to a verdict.
     fn connect(&self, timeout: Option<Duration>) -> Result<Self::Connection, DialError>;
 
-    /// The connection that a check of this target with the same settings has left to this one. What fails on it may only
-    /// mean that it was too old: ask again on a new one.
+    /// Takes the connection that an earlier check with the same target and settings passed to
+    /// [`keep`](Self::keep), if any.
+    ///
+    /// The connection may be stale. If it fails, retry on a new one before reporting a failure.
     fn kept(&self) -> Option<Self::Connection> {
         None
     }
 
-    /// Leaves a connection to the next check of this target, instead of closing it. Every answer has to be read to its end.
-    /// Before the host closes it, a minute later or sooner, it sends `farewell`: at most 256 bytes, or the plugin traps.
+    /// Keeps a connection open for the next check of this target. Read every response completely first.
+    ///
+    /// The host closes an unused connection within a minute and sends `farewell` before it does. The plugin
+    /// traps if `farewell` exceeds 256 bytes.
     fn keep(&self, mut connection: Self::Connection, farewell: &[u8]) {
-        // where nothing is kept it closes at once; whoever is gone already misses nothing
+        // Without a pool, close immediately. The peer may have disconnected already.
         let _ = connection.write_all(farewell);
     }
 
-    /// One HTTP exchange with the target; redirects are not followed.
+    /// Sends an HTTP request to the target. Redirects are not followed.
     ///
     /// # Errors
-    /// There was no response.
+    /// Fails if no response was received. An error status is still a response.
     fn fetch(&self, request: &Request) -> Result<Response, FetchError>;
 
-    /// The status alone of such an exchange; costs less than all of the response.
+    /// Like [`fetch`](Self::fetch), but returns only the status code, which is cheaper.
     ///
     /// # Errors
-    /// There was no response.
+    /// Fails if no response was received.
     fn status(&self, request: &Request) -> Result<u16, FetchError> {
         self.fetch(request).map(|response| response.status)
     }
 
-    /// One HTTP exchange with the target over TLS.
+    /// Sends an HTTP request to the target over TLS.
     ///
     /// # Errors
-    /// A setting that `tls` names does not hold what it should: `?` makes a fault of it, which says nothing of the target. Else as
-    /// [`fetch`](Self::fetch).
+    /// The outer error means that a setting named in `tls` is invalid; `?` turns it into a fault, which
+    /// leaves the target's health unchanged. The inner error is as for [`fetch`](Self::fetch).
     fn fetch_tls(&self, tls: &Tls, request: &Request) -> Result<Result<Response, FetchError>, Problem> {
         let _ = (tls, request);
-        Ok(Err(FetchError::Tls("there is none here".to_owned())))
+        Ok(Err(FetchError::Tls("not supported by this implementation".to_owned())))
     }
 
-    /// The status alone of such an exchange.
+    /// Like [`fetch_tls`](Self::fetch_tls), but returns only the status code.
     ///
     /// # Errors
-    /// As [`fetch_tls`](Self::fetch_tls).
+    /// See [`fetch_tls`](Self::fetch_tls).
     fn status_tls(&self, tls: &Tls, request: &Request) -> Result<Result<u16, FetchError>, Problem> {
         Ok(self.fetch_tls(tls, request)?.map(|response| response.status))
     }
 
-    /// One HTTP exchange with the URL in the setting `endpoint`; an empty path of the request means that of the URL. The
-    /// manifest has to name the setting in `fetch` and the place in `hosts`, and the operator has to grant the place.
+    /// Sends an HTTP request to the URL in the setting `endpoint`. If the request's path is empty, the URL's
+    /// path is used.
+    ///
+    /// The manifest must list the setting in `fetch` and the host in `hosts`, and the operator must grant
+    /// that host.
     ///
     /// # Errors
-    /// There was no response; [`FetchError::Denied`] when something of that is missing.
+    /// Fails if no response was received, or with [`FetchError::Denied`] if a grant is missing.
     fn fetch_from(&self, endpoint: &str, request: &Request) -> Result<Response, FetchError> {
-        let _ = (endpoint, request); // where nothing is granted
+        let _ = (endpoint, request); // nothing is granted by default
         Err(FetchError::Denied)
     }
 
-    /// The same with wishes for its TLS; the URL has to begin with `https:`.
+    /// Like [`fetch_from`](Self::fetch_from), with TLS options. The URL must start with `https:`.
     ///
     /// # Errors
-    /// As [`fetch_tls`](Self::fetch_tls) and [`fetch_from`](Self::fetch_from).
+    /// See [`fetch_tls`](Self::fetch_tls) and [`fetch_from`](Self::fetch_from).
     fn fetch_from_tls(
         &self,
         endpoint: &str,
         tls: &Tls,
         request: &Request,
     ) -> Result<Result<Response, FetchError>, Problem> {
-        let _ = (endpoint, tls, request); // where nothing is granted
+        let _ = (endpoint, tls, request); // nothing is granted by default
         Ok(Err(FetchError::Denied))
     }
 
-    /// The time until the host ends this call.
+    /// Returns the time remaining until the call's deadline.
     fn remaining(&self) -> Duration;
 }
 
-/// A byte stream to the target. It closes when it is dropped.
+/// A byte stream to the target, closed on drop.
 pub trait Connection: Read + Write {
-    /// Goes on with TLS from here; the host holds the trust store. `verify` false accepts any certificate.
+    /// Upgrades the connection to TLS, using the host's trust store. If `verify` is false, any certificate is
+    /// accepted.
     ///
     /// # Errors
-    /// [`DialError::Tls`] when the handshake failed.
+    /// Returns [`DialError::Tls`] if the handshake fails.
     fn start_tls(&mut self, server_name: Option<&str>, verify: bool) -> Result<(), DialError>;
 
-    /// Goes on with TLS from here, as it is wished. Answers the protocol that both ends agreed on (ALPN), if they did.
+    /// Upgrades the connection to TLS with the given options. Returns the negotiated ALPN protocol, if any.
     ///
     /// # Errors
-    /// A setting that `tls` names does not hold what it should: `?` makes a fault of it, which says nothing of the target. Else
-    /// [`DialError::Tls`] when the handshake failed.
+    /// The outer error means that a setting named in `tls` is invalid; `?` turns it into a fault, which
+    /// leaves the target's health unchanged. The inner error is [`DialError::Tls`] if the handshake fails.
     fn secure(&mut self, tls: &Tls) -> Result<Result<Option<String>, DialError>, Problem> {
         let _ = tls;
-        Ok(Err(DialError::Tls("there is none here".to_owned())))
+        Ok(Err(DialError::Tls("not supported by this implementation".to_owned())))
     }
 }
 
-/// The network as the host gives it.
+/// The host's implementation of [`Net`].
 #[derive(Clone, Copy, Debug)]
 pub struct HostNet;
 
@@ -169,7 +178,7 @@ impl Net for HostNet {
     }
 }
 
-/// What settings did, and what the network did.
+/// Separates invalid settings (outer error) from network failures (inner error).
 fn apart<T>(answer: Result<T, fetch::SecureError>) -> Result<Result<T, FetchError>, Problem> {
     match answer {
         Ok(answer) => Ok(Ok(answer)),
@@ -178,7 +187,7 @@ fn apart<T>(answer: Result<T, fetch::SecureError>) -> Result<Result<T, FetchErro
     }
 }
 
-/// A connection that the host holds.
+/// A connection owned by the host.
 #[derive(Debug)]
 pub struct HostConnection(dial::Connection);
 
@@ -221,7 +230,7 @@ impl Connection for HostConnection {
 }
 
 impl Request {
-    /// A GET without headers or body, with the rest of the call's time.
+    /// Creates a GET request without headers or body. By default it times out at the call's deadline.
     pub fn get(path: impl Into<String>) -> Self {
         Self {
             method: "GET".to_owned(),
@@ -232,14 +241,14 @@ impl Request {
         }
     }
 
-    /// The same with one more header.
+    /// Adds a header.
     #[must_use]
     pub fn header(mut self, name: &str, value: &str) -> Self {
         self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// The same, given up after `timeout`.
+    /// Sets the request timeout.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout_ms = Some(millis(timeout));
@@ -248,18 +257,18 @@ impl Request {
 }
 
 impl Response {
-    /// The first header of that name, in any case.
+    /// Returns the value of the first header called `name`, ignoring case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, v)| v.as_str())
     }
 }
 
 impl DialError {
-    /// The reason in words, for a verdict's message.
+    /// Returns a description for use as a verdict message.
     pub fn reason(&self) -> String {
         match self {
             Self::Refused => "connection refused".to_owned(),
-            Self::TimedOut => "no answer in time".to_owned(),
+            Self::TimedOut => "timed out".to_owned(),
             Self::Unreachable => "no route to the instance".to_owned(),
             Self::Closed => "the connection was closed".to_owned(),
             Self::Denied => "not allowed by the node".to_owned(),
@@ -270,8 +279,10 @@ impl DialError {
 }
 
 impl DialError {
-    /// The verdict that this error is: a refused connection is unhealthy at once, what the node does not allow says
-    /// nothing of the target, all else counts. The code is `plugin` and a word, such as `redis.refused`.
+    /// Converts the error to a verdict with a code prefixed by `plugin`, such as `redis.refused`.
+    ///
+    /// A refused connection fails immediately, a connection that the node denied is inconclusive, and any
+    /// other error counts towards the failure threshold.
     pub fn verdict(&self, plugin: &str) -> Verdict {
         let reason = self.reason();
         let code = |word: &str| format!("{plugin}.{word}");
@@ -288,7 +299,7 @@ impl DialError {
 }
 
 impl FetchError {
-    /// The verdict that this error is, as [`DialError::verdict`] has it.
+    /// Converts the error to a verdict, by the same rules as [`DialError::verdict`].
     pub fn verdict(&self, plugin: &str) -> Verdict {
         let reason = self.reason();
         let code = |word: &str| format!("{plugin}.{word}");
@@ -303,14 +314,14 @@ impl FetchError {
         }
     }
 
-    /// The reason in words, for a verdict's message.
+    /// Returns a description for use as a verdict message.
     pub fn reason(&self) -> String {
         match self {
             Self::Refused => "connection refused".to_owned(),
-            Self::TimedOut => "no answer in time".to_owned(),
+            Self::TimedOut => "timed out".to_owned(),
             Self::Unreachable => "no route to the server".to_owned(),
             Self::Denied => "not allowed by the node".to_owned(),
-            Self::BadResponse(reason) => format!("not a good response: {reason}"),
+            Self::BadResponse(reason) => format!("invalid response: {reason}"),
             Self::Tls(reason) => format!("TLS: {reason}"),
             Self::Other(reason) => reason.clone(),
         }
@@ -331,7 +342,7 @@ impl From<DialError> for io::Error {
     }
 }
 
-/// The way back, for code that reads and writes through `std::io` and has to tell the reasons apart.
+/// Recovers the [`DialError`] from an error returned by `Read` or `Write`.
 impl From<io::Error> for DialError {
     fn from(error: io::Error) -> Self {
         let kind = error.kind();
@@ -352,12 +363,12 @@ impl From<io::Error> for DialError {
     }
 }
 
-/// The time until the host ends this call.
+/// Returns the time remaining until the call's deadline.
 pub(crate) fn remaining() -> Duration {
     Duration::from_millis(u64::from(host::remaining_ms()))
 }
 
-/// Whole milliseconds, at least one: a timeout of nothing is never meant.
+/// Converts to whole milliseconds, at least 1: a zero timeout is never intended.
 fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1)
 }

@@ -1,4 +1,6 @@
-//! Writing a push filter: which instances of a service a subscriber gets.
+//! API for push filter plugins, which select the instances of a service that a subscriber receives.
+//!
+//! Implement [`PushFilter`] and export it with [`export_push_filter!`](crate::export_push_filter).
 
 use crate::bindings::filter::muster::plugin::candidates;
 use crate::bindings::{about, filter};
@@ -12,27 +14,31 @@ pub use candidates::{Column, Instance};
 
 /// Bit of [`View::states`]: the instance is healthy.
 pub const HEALTHY: u8 = 1;
-/// Bit of [`View::states`]: the instance takes traffic.
+/// Bit of [`View::states`]: the instance is enabled to receive traffic.
 pub const ENABLED: u8 = 2;
-/// Bit of [`View::states`]: the instance lives as long as its client.
+/// Bit of [`View::states`]: the instance is ephemeral, so it is removed when its client goes away.
 pub const EPHEMERAL: u8 = 4;
 
-/// One way to narrow a list. The same list, settings and subscriber must always give the same selection: the
-/// host gives an answer again to subscribers that are alike in what was asked of them.
+/// A push filter plugin.
+///
+/// A filter must be deterministic: the host caches a selection and reuses it for subscribers that match in
+/// every attribute that the filter read.
 pub trait PushFilter {
-    /// The word that selects it, and the settings that it takes.
+    /// Returns the plugin's name, version and settings.
     fn describe() -> Descriptor;
 
-    /// What is wrong with settings that each fit their description.
+    /// Returns problems that the descriptor cannot express. The host has already validated each value against
+    /// the descriptor.
     fn validate(settings: &Settings) -> Vec<Problem> {
         let _ = settings;
         Vec::new()
     }
 
-    /// Chooses from `among` what `who` is sent.
+    /// Selects the instances to send to the subscriber.
     ///
     /// # Errors
-    /// It could not choose; the manifest says whether everything or nothing is sent then.
+    /// Returns a [`Fault`] if no selection can be made. The manifest determines whether the host then sends
+    /// all instances or none.
     fn select(
         service: &Service,
         who: &impl Subscriber,
@@ -41,36 +47,38 @@ pub trait PushFilter {
     ) -> Result<Selection, Fault>;
 }
 
-/// Who is sent the list. Ask only what matters: each answer splits the subscribers into more groups.
+/// The client that receives the list. Read only the attributes that you need: each one reduces how many
+/// subscribers can share a cached selection.
 pub trait Subscriber {
-    /// Its IP address.
+    /// Returns the subscriber's IP address.
     fn address(&self) -> String;
-    /// The application name it gave.
+    /// Returns the application name that the subscriber reported.
     fn app(&self) -> String;
-    /// Its client library.
+    /// Returns the subscriber's client library (user agent).
     fn agent(&self) -> String;
-    /// A label it gave, such as `cluster` or `zone`.
+    /// Returns the value of a subscriber label, such as `cluster` or `zone`.
     fn label(&self, key: &str) -> Option<String>;
 }
 
-/// The instances of a service, column by column: a column costs about a nanosecond an instance,
-/// [`instance`](Self::instance) some two hundred.
+/// A columnar view of a service's instances.
+///
+/// Prefer columns: they cost about 1 ns per instance, while [`instance`](Self::instance) costs about 200 ns.
 pub trait View {
-    /// How many there are.
+    /// Returns the number of instances.
     fn count(&self) -> u32;
-    /// One metadata key of all.
+    /// Returns every instance's value for the metadata key `key`.
     fn metadata(&self, key: &str) -> Column;
-    /// The cluster names of all.
+    /// Returns every instance's cluster name.
     fn clusters(&self) -> Column;
-    /// The addresses of all.
+    /// Returns every instance's address.
     fn addresses(&self) -> Vec<String>;
-    /// The ports of all.
+    /// Returns every instance's port.
     fn ports(&self) -> Vec<u16>;
-    /// The weights of all.
+    /// Returns every instance's weight.
     fn weights(&self) -> Vec<f64>;
-    /// [`HEALTHY`], [`ENABLED`] and [`EPHEMERAL`] of all.
+    /// Returns every instance's [`HEALTHY`], [`ENABLED`] and [`EPHEMERAL`] bits.
     fn states(&self) -> Vec<u8>;
-    /// One whole instance; none past the end.
+    /// Returns the instance at `index`, or `None` if it is out of range.
     fn instance(&self, index: u32) -> Option<Instance>;
 }
 
@@ -126,42 +134,43 @@ impl View for candidates::View {
     }
 }
 
-/// A number made of `words`: the same on every node, in every release and for every plugin that asks, and spread evenly.
-/// For shares and subsets, not for secrets.
+/// Returns a uniformly distributed hash of `parts` that is stable across nodes, releases and plugins.
+///
+/// Use it for traffic splitting and subsetting. It is not cryptographically secure.
 pub fn spread(words: &[&str]) -> u64 {
-    // FNV-1a, each word with its length so that ("ab", "c") is not ("a", "bc"), …
+    // FNV-1a. Lengths are included so that ("ab", "c") differs from ("a", "bc").
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     let mut eat = |byte: u8| hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     for word in words {
         word.bytes().for_each(&mut eat);
         word.len().to_le_bytes().iter().take(4).for_each(|byte| eat(*byte));
     }
-    // … and MurmurHash3's finalizer, since its low bits alone are poor
+    // MurmurHash3's finalizer, because the low bits of FNV-1a are poorly distributed.
     hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     hash = (hash ^ (hash >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     hash ^ (hash >> 33)
 }
 
-/// Whether an instance with this state of [`View::states`] is healthy and takes traffic.
+/// Returns whether a value of [`View::states`] is both healthy and enabled.
 pub const fn serves(state: u8) -> bool {
     state & (HEALTHY | ENABLED) == HEALTHY | ENABLED
 }
 
-/// Whether one of `rows` serves, by the states of [`View::states`].
+/// Returns whether any instance in `rows` is healthy and enabled, given the result of [`View::states`].
 pub fn any_serves(rows: &[u32], states: &[u8]) -> bool {
     rows.iter().any(|row| states.get(*row as usize).copied().is_some_and(serves))
 }
 
 impl Column {
-    /// The code that stands for `value`; none when no instance has it.
+    /// Returns the dictionary code of `value`, or `None` if no instance has that value.
     pub fn code(&self, value: &str) -> Option<u32> {
         let place = self.values.iter().position(|known| known == value)?;
         u32::try_from(place + 1).ok()
     }
 
-    /// The indices of the instances whose codes are wanted, ascending.
+    /// Returns the indices of the instances whose code satisfies `predicate`, in ascending order.
     pub fn rows(&self, wanted: impl Fn(u32) -> bool) -> Vec<u32> {
-        /// A guest is looked at in every turn of a loop, so a turn does much.
+        /// The host checks for interruption in every loop iteration, so each iteration handles a block.
         const BLOCK: usize = 16;
         let mut rows = Vec::new();
         let (blocks, rest) = self.codes.as_chunks::<BLOCK>();
@@ -183,13 +192,13 @@ impl Column {
 }
 
 impl Service {
-    /// A service of the default namespace and group, for tests.
+    /// Creates a service in the default namespace and group, for tests.
     pub fn named(name: &str) -> Self {
         Self { namespace: "public".to_owned(), group: "DEFAULT_GROUP".to_owned(), name: name.to_owned() }
     }
 }
 
-/// Joins a [`PushFilter`] to the component's exports.
+/// Adapts a [`PushFilter`] to the component's exports.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Plugin<T>(PhantomData<T>);
@@ -215,7 +224,8 @@ impl<T: PushFilter> filter::exports::muster::plugin::filter::Guest for Plugin<T>
     }
 }
 
-/// Makes the crate a push filter component. Built for the machine itself it only checks the type.
+/// Exports a [`PushFilter`] type as the crate's component. In a native build, only checks that the type
+/// implements the trait.
 #[macro_export]
 macro_rules! export_push_filter {
     ($filter:ty) => {

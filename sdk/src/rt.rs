@@ -1,4 +1,5 @@
-//! What generated bindings need at run time, of `wit_bindgen::rt`: the part that synchronous functions use.
+//! Runtime support for the generated bindings: the subset of `wit_bindgen::rt` that synchronous functions
+//! use.
 //!
 //! Source: wit-bindgen 0.61.1, `crates/guest-rust/src/rt/mod.rs` (Apache-2.0 OR MIT).
 
@@ -17,12 +18,12 @@ pub fn run_ctors_once() {
         unsafe extern "C" {
             fn __wasm_call_ctors();
         }
-        // SAFETY: the linker makes this function; nothing has run before it
+        // SAFETY: the linker generates this function, and it has not been called yet.
         unsafe { __wasm_call_ctors() };
     }
 }
 
-/// Frees what was lowered for a call.
+/// Guard that frees the memory of lowered call arguments.
 #[derive(Debug)]
 pub struct Cleanup {
     place: NonNull<u8>,
@@ -35,7 +36,8 @@ unsafe impl Send for Cleanup {}
 unsafe impl Sync for Cleanup {}
 
 impl Cleanup {
-    /// Memory of this layout, null when it has no size, and what frees it.
+    /// Allocates memory and returns it with its guard. Returns a null pointer and no guard for a zero-sized
+    /// layout.
     pub fn new(layout: Layout) -> (*mut u8, Option<Self>) {
         if layout.size() == 0 {
             return (ptr::null_mut(), None);
@@ -46,7 +48,7 @@ impl Cleanup {
         (place.as_ptr(), Some(Self { place, layout }))
     }
 
-    /// The memory has another owner now.
+    /// Releases ownership without freeing the memory.
     pub fn forget(self) {
         std::mem::forget(self);
     }

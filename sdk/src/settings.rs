@@ -1,4 +1,4 @@
-//! Settings as a plugin reads them.
+//! Typed access to a plugin's settings.
 
 use crate::bindings::about::muster::plugin::types::{Descriptor, Problem};
 use crate::bindings::prober::muster::plugin::question;
@@ -7,21 +7,21 @@ use std::rc::Rc;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// What the operator wrote, as text pairs, with the defaults of the descriptor filled in.
+/// A plugin's settings as key-value pairs, with the descriptor's defaults applied.
 ///
-/// The host has checked every value against the descriptor before a plugin sees it, so the typed getters
-/// fail only where the two disagree; their [`Problem`] turns into a fault with `?`.
+/// The host validates every value against the descriptor first, so a typed getter fails only if it disagrees
+/// with the declared kind. `?` converts its [`Problem`] to a fault.
 #[derive(Clone)]
 pub struct Settings {
     pairs: OnceCell<Pairs>,
-    /// where they come from when nobody has looked at them; a pointer, so that only health checks import the way there
+    /// Loads the pairs on first use. A function pointer, so that only health checks import the host function.
     ask: fn() -> Pairs,
 }
 
 type Pairs = Rc<Vec<(String, String)>>;
 
 impl Settings {
-    /// Those of the running health check, which the host hands over when they are first looked at.
+    /// Returns the settings of the current probe, loaded from the host on first use.
     pub(crate) const fn of_question() -> Self {
         Self { pairs: OnceCell::new(), ask: asked }
     }
@@ -30,7 +30,7 @@ impl Settings {
         self.pairs.get_or_init(self.ask)
     }
 
-    /// What the host would pass for `pairs`: these, and the defaults of the rest. For tests.
+    /// Creates settings from `pairs` and the descriptor's defaults, as the host would. For tests.
     pub fn with_defaults(descriptor: &Descriptor, pairs: &[(&str, &str)]) -> Self {
         let given = Self::from(pairs);
         let missing = descriptor.settings.iter().filter(|setting| given.get(&setting.key).is_none());
@@ -38,38 +38,38 @@ impl Settings {
         given.pairs().iter().cloned().chain(defaults).collect::<Vec<_>>().into()
     }
 
-    /// The value of `key`; none when it was not given and has no default.
+    /// Returns the value of `key`, or `None` if it is unset and has no default.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.pairs().iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 
-    /// The value of `key`, empty when there is none.
+    /// Returns the value of `key`, or an empty string if it is unset.
     pub fn text(&self, key: &str) -> &str {
         self.get(key).unwrap_or_default()
     }
 
-    /// A number.
+    /// Parses the value of `key` as a number. Returns `None` if it is unset.
     ///
     /// # Errors
-    /// It is there, but is no number of this type.
+    /// Fails if the value is not a valid `N`.
     pub fn number<N: FromStr>(&self, key: &str) -> Result<Option<N>, Problem> {
         self.get(key)
             .map(|text| text.trim().parse().map_err(|_| Problem::new(key, "must be a number")))
             .transpose()
     }
 
-    /// A time in milliseconds.
+    /// Parses the value of `key` as a duration in milliseconds. Returns `None` if it is unset.
     ///
     /// # Errors
-    /// It is there, but is no whole number.
+    /// Fails if the value is not a non-negative integer.
     pub fn millis(&self, key: &str) -> Result<Option<Duration>, Problem> {
         Ok(self.number(key)?.map(Duration::from_millis))
     }
 
-    /// A yes or no; no when it is not given.
+    /// Parses the value of `key` as a boolean. Returns `false` if it is unset.
     ///
     /// # Errors
-    /// It is neither `true` nor `false`.
+    /// Fails if the value is neither `true` nor `false`.
     pub fn flag(&self, key: &str) -> Result<bool, Problem> {
         match self.get(key) {
             None | Some("false") => Ok(false),
@@ -78,13 +78,13 @@ impl Settings {
         }
     }
 
-    /// All pairs.
+    /// Iterates over all keys and values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.pairs().iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 }
 
-/// The settings of the running check: those of the call before, when they are the same.
+/// Loads the settings of the current probe, reusing those of the previous call if they are unchanged.
 fn asked() -> Pairs {
     thread_local! {
         static LAST: RefCell<(u32, Pairs)> = RefCell::default();

@@ -1,21 +1,23 @@
-//! The instance that a check looks at.
+//! The target of a health check.
 
 use crate::bindings::prober::muster::plugin::question;
 use std::cell::OnceCell;
 use std::ops::Deref;
 
-/// The instance that a check looks at: its fields are those of [`question::Target`], `target.address` and the like. Few checks
-/// need them, since `net` leads to it anyway; the host hands them over when the first is looked at.
+/// The instance being checked. Dereferences to [`question::Target`], so you can write `target.address`.
+///
+/// The fields are loaded from the host on first use. Most checks do not need them, because `net` already
+/// connects to the target.
 #[derive(Clone, Debug)]
 pub struct Target(OnceCell<question::Target>);
 
 impl Target {
-    /// That of the running check.
+    /// Returns the target of the current probe.
     pub(crate) const fn of_question() -> Self {
         Self(OnceCell::new())
     }
 
-    /// A target with only an address, for tests.
+    /// Creates a target at `address` and `port`, with placeholder values in the other fields. For tests.
     pub fn at(address: &str, port: u16) -> Self {
         question::Target {
             address: address.to_owned(),
@@ -29,7 +31,7 @@ impl Target {
         .into()
     }
 
-    /// The first metadata value of `key`.
+    /// Returns the first metadata value for `key`.
     pub fn metadata(&self, key: &str) -> Option<&str> {
         self.metadata.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }

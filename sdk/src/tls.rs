@@ -1,14 +1,16 @@
-//! What a check wishes of TLS.
+//! TLS options for health checks.
 
 use crate::bindings::about::muster::plugin::types::{Descriptor, Problem, Setting};
 use crate::bindings::prober::muster::plugin::tls;
 use crate::settings::Settings;
 
-/// What is wished of a TLS handshake. Where nothing is, the server needs a certificate of a public authority for the name or
-/// address that the instance is registered with.
+/// Options for a TLS handshake.
 ///
-/// Certificates and keys are named by the settings that hold them: the host reads them there, also where the manifest keeps them
-/// from the plugin (`sealed-secrets`).
+/// By default, the server needs a certificate from a public CA for the name or address that the instance is
+/// registered with.
+///
+/// Certificates and keys are referenced by the key of the setting that holds them. The host reads them
+/// itself, so the manifest can hide them from the plugin with `sealed-secrets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
     server_name: Option<String>,
@@ -20,62 +22,65 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Without a wish.
+    /// Creates the default options.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The server is told this name, and its certificate has to be for it.
+    /// Sets the name to send with SNI and to verify the certificate against.
     #[must_use]
     pub fn server_name(self, name: &str) -> Self {
         Self { server_name: Some(name.to_owned()), ..self }
     }
 
-    /// Its certificate may be for any other name.
+    /// Disables host name verification. The certificate chain is still verified.
     #[must_use]
     pub fn any_name(self) -> Self {
         Self { any_name: true, ..self }
     }
 
-    /// Any certificate will do: secrecy on the wire, and no proof of who is there.
+    /// Disables certificate verification. The connection is encrypted, but the server is not authenticated.
     #[must_use]
     pub fn any_certificate(self) -> Self {
         Self { any_certificate: true, ..self }
     }
 
-    /// `setting` has the certificates of those who may have issued the server's. While it is empty, the public ones count.
+    /// Trusts the CA certificates in `setting` instead of the public CAs, unless that setting is empty.
     #[must_use]
     pub fn authorities(self, setting: &str) -> Self {
         Self { authorities: Some(setting.to_owned()), ..self }
     }
 
-    /// A server that asks for a certificate is shown the one in the setting `certificate`, whose key is in the setting `key` or
-    /// beside it. While the first is empty, nothing is shown.
+    /// Presents the client certificate in the setting `certificate` if the server requests one (mutual TLS).
+    ///
+    /// The private key is in the setting `key`, or in the same setting as the certificate. If `certificate`
+    /// is empty, none is presented.
     #[must_use]
     pub fn identity(self, certificate: &str, key: &str) -> Self {
         Self { identity: Some((certificate.to_owned(), key.to_owned())), ..self }
     }
 
-    /// What to agree on by ALPN, the most wanted first. HTTP exchanges of the host are HTTP/1.1 whatever it says.
+    /// Sets the ALPN protocols to offer, in order of preference. The host's HTTP requests always use
+    /// HTTP/1.1.
     #[must_use]
     pub fn protocols(self, names: &[&str]) -> Self {
         Self { protocols: names.iter().map(|&name| name.to_owned()).collect(), ..self }
     }
 
-    /// The name that is wished for the server.
+    /// Returns the name set with [`server_name`](Self::server_name).
     pub fn name(&self) -> Option<&str> {
         self.server_name.as_deref()
     }
 
-    /// The protocol that is wanted most.
+    /// Returns the most preferred ALPN protocol.
     pub(crate) fn first_protocol(&self) -> Option<String> {
         self.protocols.first().cloned()
     }
 
-    /// What the settings of [`Descriptor::with_tls`] say; none where they do not ask for TLS.
+    /// Reads the settings declared by [`Descriptor::with_tls`]. Returns `None` if TLS is disabled.
     ///
     /// # Errors
-    /// One that does not fit.
+    /// Fails if one of these settings is invalid.
     pub fn of(settings: &Settings) -> Result<Option<Self>, Problem> {
         if !settings.flag("tls")? {
             return Ok(None);
@@ -85,7 +90,7 @@ impl Tls {
             "" => wishes,
             name if name.bytes().all(in_a_name) => wishes.server_name(name),
             _ => {
-                let why = "must be a name such as api.example.com, or an address; no URL and no port";
+                let why = "must be a host name such as api.example.com or an IP address, without a scheme or port";
                 return Err(Problem::new("tls-server-name", why));
             }
         };
@@ -97,7 +102,7 @@ impl Tls {
         }))
     }
 
-    /// The same, as the host takes it.
+    /// Converts the options to the host's resource type.
     pub(crate) fn wishes(&self) -> tls::Wishes {
         let wishes = tls::Wishes::new();
         if let Some(name) = &self.server_name {
@@ -122,38 +127,40 @@ impl Tls {
     }
 }
 
-/// Of names and of addresses.
+/// Returns whether `byte` may occur in a host name or IP address.
 fn in_a_name(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b".-_:".contains(&byte)
 }
 
 impl Descriptor {
-    /// The same with the settings that [`Tls::of`] reads. The manifest should have
-    /// `sealed-secrets = ["tls-ca", "tls-certificate", "tls-key"]`: the plugin has no need to know them.
+    /// Adds the standard TLS settings, which [`Tls::of`] reads.
+    ///
+    /// The plugin never needs the secrets itself, so the manifest should have `sealed-secrets = ["tls-ca",
+    /// "tls-certificate", "tls-key"]`.
     #[must_use]
     pub fn with_tls(self) -> Self {
-        self.setting(Setting::boolean("tls", "whether to speak TLS").default("false"))
+        self.setting(Setting::boolean("tls", "whether to use TLS").default("false"))
             .setting(Setting::secret(
                 "tls-ca",
-                "certificates of a private authority, instead of the public ones",
+                "CA certificates to trust instead of the public ones",
             ))
             .setting(
                 Setting::choice(
                     "tls-verify",
                     &["true", "chain", "false"],
-                    "whether to verify the server's certificate; `chain`: it may be for another name",
+                    "whether to verify the server's certificate; `chain` skips only the host name",
                 )
                 .default("true"),
             )
             .setting(Setting::text(
                 "tls-server-name",
-                "the name that its certificate is for; else that of the instance",
+                "name to verify the certificate against; defaults to the instance's address",
             ))
             .setting(Setting::secret(
                 "tls-certificate",
-                "what is shown to a server that asks for a certificate",
+                "client certificate for mutual TLS",
             ))
-            .setting(Setting::secret("tls-key", "its private key, if it is not beside it"))
+            .setting(Setting::secret("tls-key", "private key of the client certificate, unless tls-certificate includes it"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Builders of verdicts.
+//! Constructors for verdicts.
 
 use crate::bindings::prober::exports::muster::plugin::prober::{Outcome, Verdict};
 
@@ -7,32 +7,33 @@ impl Verdict {
         Self { outcome, code: code.to_owned(), message: message.into(), facts: Vec::new() }
     }
 
-    /// Healthy.
+    /// Reports that the instance is healthy.
     pub fn passed() -> Self {
         Self::of(Outcome::Passed, "", "")
     }
 
-    /// Healthy, but worth showing. `code` is a short stable dotted word such as `disk.nearly-full`.
+    /// Reports that the instance is healthy, with a warning. `code` is a short, stable identifier such as
+    /// `disk.nearly-full`.
     pub fn warning(code: &str, message: impl Into<String>) -> Self {
         Self::of(Outcome::Warning, code, message)
     }
 
-    /// Counts towards the number of failures that make the instance unhealthy.
+    /// Reports a failure that counts towards the threshold at which the instance becomes unhealthy.
     pub fn failed(code: &str, message: impl Into<String>) -> Self {
         Self::of(Outcome::Failed, code, message)
     }
 
-    /// Unhealthy at once.
+    /// Reports a failure that makes the instance unhealthy immediately.
     pub fn failed_now(code: &str, message: impl Into<String>) -> Self {
         Self::of(Outcome::FailedNow, code, message)
     }
 
-    /// The check could not tell; the instance's health stays as it is.
+    /// Reports that the check could not determine the instance's health, which stays unchanged.
     pub fn inconclusive(code: &str, message: impl Into<String>) -> Self {
         Self::of(Outcome::Inconclusive, code, message)
     }
 
-    /// The same with something learnt about the instance, such as `role` = `primary`.
+    /// Attaches a fact about the instance, such as `role` = `primary`.
     #[must_use]
     pub fn fact(mut self, key: &str, value: impl Into<String>) -> Self {
         self.facts.push((key.to_owned(), value.into()));

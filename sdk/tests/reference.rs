@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 const PAGE: &str = include_str!("../docs/rust-api.md");
 
-/// The sources that a plugin's author is meant to see.
+/// Returns the source files of the public API.
 fn sources(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("a folder") {
@@ -21,22 +21,22 @@ fn sources(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// The word at the start of a text.
+/// Returns the identifier at the start of `text`.
 fn word(text: &str) -> &str {
     text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
 }
 
-/// What stands behind one of these words of Rust, as `name` in `fn name(`.
+/// Returns the identifier after one of `keywords`, such as `name` in `fn name(`.
 fn after<'a>(line: &'a str, keywords: &[&str]) -> Option<&'a str> {
     let line = line.strip_prefix("const fn ").map_or(line, |_| &line["const ".len()..]);
     keywords.iter().find_map(|keyword| line.strip_prefix(keyword)?.strip_prefix(' ')).map(word)
 }
 
-/// Everything public in a source, as the page writes it: `Type::function`, `module::function`, `Type`, `macro!`. Relies on how
-/// rustfmt indents.
+/// Returns the public items of a source file as the reference spells them: `Type::function`,
+/// `module::function`, `Type`, `macro!`. Relies on rustfmt's indentation.
 fn public(text: &str, module: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    // the type whose functions these are, and whether all of them are public
+    // The enclosing type, and whether it is a trait, whose functions are all public.
     let mut within: Option<(String, bool)> = None;
     let (mut is_hidden, mut reexports) = (false, String::new());
     for line in text.lines() {
@@ -45,7 +45,7 @@ fn public(text: &str, module: &str) -> BTreeSet<String> {
             if line.ends_with(';') {
                 let names = reexports.rsplit("::").next().unwrap_or_default();
                 let names = names.split(|c: char| !c.is_alphanumeric() && c != '_');
-                // modules and what belongs to the standard library are explained elsewhere
+                // Modules and standard library re-exports are documented elsewhere.
                 let is_own = !reexports.starts_with("pub use std::");
                 let types = names.filter(|name| is_own && name.starts_with(char::is_uppercase));
                 found.extend(types.map(str::to_owned));
@@ -76,7 +76,7 @@ fn public(text: &str, module: &str) -> BTreeSet<String> {
             let function = function.or_else(|| after(line.strip_prefix("pub ")?, &["fn"]));
             found.extend(function.map(|function| format!("{name}::{function}")));
         }
-        // holds for the next item, over other attributes
+        // `#[doc(hidden)]` applies to the next item, after any other attributes.
         is_hidden = line == "#[doc(hidden)]" || (is_hidden && line.starts_with("#["));
     }
     found
@@ -89,7 +89,7 @@ fn nothing_public_is_missing() {
         let module = path.file_stem().unwrap().to_string_lossy().into_owned();
         all.extend(public(&fs::read_to_string(&path).unwrap(), &module));
     }
-    // a few of each sort, so that the search itself cannot come to find nothing
+    // Guard against a scan that finds nothing.
     for known in
         ["Net::connect", "Setting::text", "nacos::members", "Verdict", "HEALTHY", "export_push_filter!"]
     {

@@ -1,4 +1,4 @@
-//! Several nodes of one cluster on loopback, joined by connections that a test can cut.
+//! A cluster on loopback whose links a test can cut.
 
 use crate::config::Config;
 use crate::node::Node;
@@ -11,45 +11,45 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 const SECRET: &str = "Marked-Secret of the members";
-/// Time for a group to be founded or joined on a busy machine.
+/// Timeout for bootstrapping or joining a Raft group on a busy machine.
 const READY_MOST: Duration = Duration::from_secs(60);
 
-/// A cluster. Node `i` reaches node `j` through a proxy of its own.
+/// A test cluster. Each directed link between two nodes has its own proxy.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Option<Node>>,
     ports: Vec<u16>,
     killed: Vec<bool>,
     configs: Vec<Config>,
-    /// of all nodes, as each one reaches them
+    /// `addresses[i][j]` is the address at which node `i` reaches node `j`
     addresses: Vec<Vec<String>>,
     proxies: Vec<(usize, usize, Proxy)>,
     lists: TempDir,
 }
 
 impl Cluster {
-    /// Starts `count` nodes, one after the other.
+    /// Starts `count` nodes in sequence.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn start(count: usize) -> Self {
         Self::prepare(count, true).started(count)
     }
 
-    /// Starts the first `count` of `most` nodes, one after the other.
+    /// Prepares `capacity` nodes and starts the first `count`.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn start_of(count: usize, most: usize) -> Self {
         Self::prepare(most, true).started(count)
     }
 
-    /// The same with more settings, for every node.
+    /// Starts `count` nodes, applying `customize` to the settings of each.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn start_with(count: usize, more: impl Fn(Config) -> Config) -> Self {
         let mut cluster = Self::prepare(count, true);
@@ -57,19 +57,19 @@ impl Cluster {
         cluster.started(count)
     }
 
-    /// The same without the proxies: nothing can be cut, and nothing is between the nodes.
+    /// Starts `count` nodes without proxies. Links cannot be cut.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn direct(count: usize) -> Self {
         Self::prepare(count, false).started(count)
     }
 
-    /// Starts the first of `count` nodes, whose list has only itself. The others come by [`Cluster::grow`].
+    /// Prepares `count` nodes and starts the first as the only member. [`Cluster::grow`] adds the others.
     ///
     /// # Panics
-    /// When it does not start.
+    /// If the node fails to start.
     #[track_caller]
     pub fn first_of(count: usize) -> Self {
         let mut cluster = Self::prepare(count, true);
@@ -77,10 +77,10 @@ impl Cluster {
         cluster.started(1)
     }
 
-    /// Starts `count` nodes, one after the other; `prepare` fills the data folder of the first one before.
+    /// Starts `count` nodes after `prepare` has filled the data directory of the first.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn start_over(count: usize, prepare: impl FnOnce(&Path)) -> Self {
         let mut cluster = Self::prepare(count, true);
@@ -96,20 +96,20 @@ impl Cluster {
         self
     }
 
-    /// Puts the first `count` nodes into every list, and starts those that do not run.
+    /// Adds the first `count` nodes to every member list and starts those not yet started.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn grow(&mut self, count: usize) {
         self.put_lists(&(0..count).collect::<Vec<_>>());
         self.start_first(count);
     }
 
-    /// Waits until every running node has the durable data of the group.
+    /// Waits until every running node has loaded the group's durable data.
     ///
     /// # Panics
-    /// When one does not get them in time.
+    /// On timeout.
     #[track_caller]
     pub fn all_ready(&self) {
         for node in self.all() {
@@ -120,10 +120,10 @@ impl Cluster {
         }
     }
 
-    /// Starts `fresh` and puts it into every list in the place of `gone`, which does not run any more.
+    /// Replaces the stopped node `removed` with `added` in every member list, and starts `added`.
     ///
     /// # Panics
-    /// When it does not start.
+    /// If the node fails to start.
     #[track_caller]
     pub fn replace(&mut self, gone: usize, fresh: usize) {
         let all: Vec<usize> = self.running().filter(|node| *node != gone).chain([fresh]).collect();
@@ -131,13 +131,13 @@ impl Cluster {
         self.nodes[fresh] = Some(Node::with(self.configs[fresh].clone()));
     }
 
-    /// Puts `fresh` into every list, and gives the settings for it: who starts it has it beside the cluster.
+    /// Adds node `added` to every member list and returns its settings. The caller starts and owns the node.
     pub fn invite(&self, fresh: usize) -> Config {
         self.put_lists(&self.running().chain([fresh]).collect::<Vec<_>>());
         self.configs[fresh].clone()
     }
 
-    /// The main ports of all nodes, also of those that do not run.
+    /// Returns the main ports of all nodes, running or not.
     pub fn ports(&self) -> &[u16] {
         &self.ports
     }
@@ -151,7 +151,7 @@ impl Cluster {
         }
     }
 
-    /// Writes the lists of these nodes, as wholes: each has all of them.
+    /// Atomically writes the member list of each of these nodes, listing all of them.
     fn put_lists(&self, all: &[usize]) {
         for &node in all {
             let new = self.lists.path().join("new");
@@ -199,10 +199,10 @@ impl Cluster {
         cluster
     }
 
-    /// A running node.
+    /// Returns a node.
     ///
     /// # Panics
-    /// When it was killed.
+    /// If it was never started.
     pub fn node(&self, index: usize) -> &Node {
         self.nodes[index].as_ref().expect("it runs")
     }
@@ -212,34 +212,34 @@ impl Cluster {
         self.running().map(|index| self.node(index))
     }
 
-    /// Which nodes run.
+    /// Returns the indices of the running nodes.
     pub fn running(&self) -> impl Iterator<Item = usize> {
         (0..self.nodes.len()).filter(|index| self.nodes[*index].is_some() && !self.killed[*index])
     }
 
-    /// `SIGKILL`. Its data are kept for [`Cluster::revive`].
+    /// Sends `SIGKILL` to a node. Its data is kept for [`Cluster::revive`].
     ///
     /// # Panics
-    /// When it does not run.
+    /// If it is not running.
     pub fn kill(&mut self, index: usize) {
         self.nodes[index].as_mut().expect("it runs").kill();
         self.killed[index] = true;
     }
 
-    /// Stops a node in order. Its data are kept for [`Cluster::revive`].
+    /// Stops a node gracefully. Its data is kept for [`Cluster::revive`].
     ///
     /// # Panics
-    /// When it does not run, or does not leave with 0.
+    /// If it is not running or exits with a non-zero code.
     #[track_caller]
     pub fn stop(&mut self, index: usize) {
         self.nodes[index].as_mut().expect("it runs").stop();
         self.killed[index] = true;
     }
 
-    /// Waits for the end of a node that ends by itself. What is left of its data is kept for [`Cluster::revive`].
+    /// Waits for a node to exit on its own. Any remaining data is kept for [`Cluster::revive`].
     ///
     /// # Panics
-    /// When it does not run, or does not end in time.
+    /// If it is not running, or on timeout.
     #[track_caller]
     pub fn ends(&mut self, index: usize) -> ExitStatus {
         let status = self.nodes[index].as_mut().expect("it runs").wait();
@@ -247,28 +247,28 @@ impl Cluster {
         status
     }
 
-    /// Deletes the data folder of a node that was killed or stopped, as if its disk were replaced.
+    /// Deletes the data directory of a stopped node, simulating a disk replacement.
     ///
     /// # Panics
-    /// When it runs, or was never started.
+    /// If it is running or was never started.
     #[track_caller]
     pub fn empty(&self, index: usize) {
         self.gone(index).delete_data();
     }
 
-    /// Puts a copy in the place of the data folder of a node that was killed or stopped.
+    /// Replaces the data directory of a stopped node with `copy`.
     ///
     /// # Panics
-    /// When it runs, or was never started.
+    /// If it is running or was never started.
     #[track_caller]
     pub fn set_back(&self, index: usize, copy: &TempDir) {
         self.gone(index).set_data_back(copy.path());
     }
 
-    /// A copy of a node's data folder as it is at this moment, also while it runs.
+    /// Returns a point-in-time copy of a node's data directory. The node may be running.
     ///
     /// # Panics
-    /// When it was never started.
+    /// If it was never started.
     #[track_caller]
     pub fn copy_of(&self, index: usize) -> TempDir {
         if self.killed[index] {
@@ -285,20 +285,20 @@ impl Cluster {
         self.node(index)
     }
 
-    /// Starts a killed node again, over its data.
+    /// Restarts a killed or stopped node with its existing data.
     ///
     /// # Panics
-    /// When it does not start.
+    /// If it fails to start.
     #[track_caller]
     pub fn revive(&mut self, index: usize) {
         self.nodes[index].as_mut().expect("it was started").start_again();
         self.killed[index] = false;
     }
 
-    /// Stops a node and starts it again as the program that was built.
+    /// Stops a node and restarts it with the binary under test.
     ///
     /// # Panics
-    /// When it does not run, or does not start.
+    /// If it is not running or fails to start.
     #[track_caller]
     pub fn upgrade(&mut self, index: usize) {
         self.configs[index] = self.configs[index].clone().run_by(None);
@@ -307,10 +307,10 @@ impl Cluster {
         node.start_again_with(self.configs[index].clone());
     }
 
-    /// Starts all killed nodes again, one after the other.
+    /// Restarts all killed or stopped nodes in sequence.
     ///
     /// # Panics
-    /// When one does not start.
+    /// If a node fails to start.
     #[track_caller]
     pub fn revive_all(&mut self) {
         for index in 0..self.nodes.len() {
@@ -336,18 +336,17 @@ impl Cluster {
         }
     }
 
-    /// Hides the end of connections between `index` and the others, until [`Cluster::heal`].
+    /// Stops propagating connection closes between `index` and the others, until [`Cluster::heal`].
     pub fn linger(&self, index: usize) {
         self.of(index).for_each(Proxy::linger);
     }
 
-    /// Lets them connect again.
+    /// Restores all links of `index`.
     pub fn heal(&self, index: usize) {
         self.of(index).for_each(Proxy::mend);
     }
 
-    /// Lets only so many bytes a second through between `index` and each of the others, in each direction; none lets all
-    /// through.
+    /// Limits each link of `index` to `bytes` per second in each direction. `None` removes the limit.
     pub fn throttle(&self, index: usize, bytes: Option<u64>) {
         self.of(index).for_each(|proxy| proxy.throttle(bytes));
     }

@@ -13,7 +13,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Nacos's defaults: only the addresses are the test's own.
+    /// Returns the Nacos defaults, with loopback addresses.
     pub fn new() -> Self {
         Self::default().text("http", "bind", "127.0.0.1:0").text("http", "context-path", "/nacos").text(
             "node",
@@ -35,8 +35,8 @@ impl Config {
         self.set(table, key, &serde_json::Value::from(value).to_string())
     }
 
-    /// A port instead of "any". Beside a port that the system chose, the one for gRPC may be taken, and while a node
-    /// restarts somebody else may be given either.
+    /// Replaces port 0 with a fixed port. With an OS-assigned port, the gRPC port derived from it may be in
+    /// use, and either could be reassigned during a restart.
     #[must_use]
     pub fn with_port(self, port: impl FnOnce() -> u16) -> Self {
         let any = "\"127.0.0.1:0\"";
@@ -53,13 +53,13 @@ impl Config {
         self
     }
 
-    /// Has another program run the node, such as a former release; none is the one that was built.
+    /// Runs the node with another binary, such as a previous release. `None` selects the binary under test.
     #[must_use]
     pub fn run_by(self, program: Option<PathBuf>) -> Self {
         Self { program, ..self }
     }
 
-    /// See [`Config::run_by`].
+    /// Returns the binary set by [`Config::with_program`].
     pub fn program(&self) -> Option<&Path> {
         self.program.as_deref()
     }
@@ -71,15 +71,16 @@ impl Config {
         self
     }
 
-    /// The node's environment; it logs warnings unless told otherwise.
+    /// Returns the node's environment. The log level defaults to `warn`.
     pub fn environment(&self) -> BTreeMap<String, String> {
         let mut all = BTreeMap::from([("MUSTER_LOG".to_owned(), "warn".to_owned())]);
         all.extend(self.environment.clone());
         all
     }
 
-    /// The file, for a node that keeps its data in `data`. Compiled plugins are shared between the
-    /// nodes of all tests in `cache`: compiling them anew for each would take most of the time.
+    /// Renders the settings file for a node with data directory `data`.
+    ///
+    /// All test nodes share the compiled plugins in `cache`, since compilation would dominate the run time.
     pub fn render(&self, data: &Path, cache: &Path) -> String {
         let mut all = self.clone().text("node", "data-dir", &data.to_string_lossy());
         if !all.tables.get("plugins").is_some_and(|table| table.contains_key("cache-dir")) {

@@ -1,4 +1,4 @@
-//! A DNS server on loopback, whose records a test changes. Messages are put together by hand (RFC 1035, RFC 2782).
+//! A mock DNS server on loopback. Messages are encoded by hand (RFC 1035, RFC 2782).
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -7,18 +7,18 @@ use std::sync::{Arc, Mutex};
 
 const A: u16 = 1;
 const SRV: u16 = 33;
-/// Name error: there is no such name.
+/// NXDOMAIN.
 const NAME_ERROR: u8 = 3;
-/// Server failure.
+/// SERVFAIL.
 const FAILURE: u8 = 2;
 
 /// Records by name and type, each in its wire form.
 type Zone = BTreeMap<(String, u16), Vec<Vec<u8>>>;
 
-/// See the module.
+/// A DNS server whose records a test can change.
 #[derive(Debug)]
 pub struct DnsServer {
-    /// where it is asked
+    /// listening address
     pub address: SocketAddr,
     zone: Arc<Mutex<Zone>>,
     away: Arc<AtomicBool>,
@@ -27,10 +27,10 @@ pub struct DnsServer {
 }
 
 impl DnsServer {
-    /// Without any record.
+    /// Starts a server with no records.
     ///
     /// # Panics
-    /// When there is no port to be had.
+    /// If no port is available.
     pub fn open() -> Self {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
         let server = Self {
@@ -59,12 +59,12 @@ impl DnsServer {
         server
     }
 
-    /// The addresses of a name, from now on; none means that there is no such name.
+    /// Sets the A records of `name`. An empty list removes them.
     pub fn addresses(&self, name: &str, addresses: &[Ipv4Addr]) {
         self.put(name, A, addresses.iter().map(|address| address.octets().to_vec()).collect());
     }
 
-    /// The services of a name as targets and ports, from now on.
+    /// Sets the SRV records of `name`, as targets and ports.
     pub fn services(&self, name: &str, services: &[(&str, u16)]) {
         let record = |(target, port): &(&str, u16)| {
             let (priority, weight) = (0_u16, 1_u16);
@@ -80,12 +80,12 @@ impl DnsServer {
         }
     }
 
-    /// Whether every question is answered with "server failure".
+    /// Sets whether every query fails with SERVFAIL.
     pub fn fail(&self, failing: bool) {
         self.away.store(failing, Ordering::SeqCst);
     }
 
-    /// How many questions came.
+    /// Returns the number of queries received.
     pub fn asked(&self) -> usize {
         self.asked.load(Ordering::SeqCst)
     }
@@ -100,7 +100,7 @@ impl Drop for DnsServer {
     }
 }
 
-/// A name as labels with their lengths.
+/// Encodes a name as length-prefixed labels.
 fn labels(name: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     for label in name.split('.') {
@@ -111,7 +111,7 @@ fn labels(name: &str) -> Vec<u8> {
     bytes
 }
 
-/// The name in a question, its type, and where the question ends.
+/// Returns the name, type and end offset of the question section.
 fn question(message: &[u8]) -> Option<(String, u16, usize)> {
     let (mut name, mut at) = (Vec::new(), 12);
     loop {
@@ -139,13 +139,13 @@ fn answer(message: &[u8], zone: &Zone, failing: bool) -> Option<Vec<u8>> {
     };
     let records = if code == 0 { records } else { Vec::new() };
     let mut bytes = message.get(..2)?.to_vec();
-    // an answer of a server that recurses
+    // Flags: response, recursion available.
     bytes.extend([0x81, 0x80 | code, 0, 1]);
     bytes.extend(u16::try_from(records.len()).ok()?.to_be_bytes());
     bytes.extend([0; 4]);
     bytes.extend(message.get(12..end)?);
     for record in records {
-        // the name of the question, class IN, five seconds
+        // Pointer to the question's name, class IN, TTL 5 s.
         bytes.extend([0xc0, 12]);
         bytes.extend(kind.to_be_bytes());
         bytes.extend([0, 1, 0, 0, 0, 5]);

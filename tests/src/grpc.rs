@@ -1,5 +1,6 @@
-//! A gRPC client of the 2.x protocol over one HTTP/2 transport: what a test writes is the JSON that goes over the
-//! wire, and it decides when to read, when to answer and when to fall silent.
+//! A gRPC client for the 2.x protocol over one HTTP/2 connection.
+//!
+//! Tests write the literal JSON bodies and control when the client reads, replies or goes silent.
 
 mod message;
 mod wire;
@@ -24,14 +25,14 @@ use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 use wire::{check, read_all, read_messages, request};
 
-/// How long a call may take on a busy machine.
+/// Timeout for a call on a busy machine.
 const CALL_DEADLINE: Duration = Duration::from_secs(20);
-/// Bytes that the server may send ahead on all streams together; on one it is 65,535.
+/// Connection-level flow control window in bytes. The window of each stream is 65,535.
 const CONNECTION_WINDOW: u32 = 16 << 20;
-/// The setup of a client that registers and subscribes; Go's, which has no ability table.
+/// Setup request of a naming client, as the Go SDK sends it (no ability table).
 pub const SETUP: &str = r#"{"headers":{},"clientVersion":"Nacos-Go-Client:v2.3.5","tenant":"","labels":{"source":"sdk","module":"naming","AppName":"orders-app"},"clientAbilities":{},"module":"internal"}"#;
 
-/// The runtime of all clients of this process.
+/// Returns the runtime shared by all clients in this process.
 pub fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
@@ -40,7 +41,7 @@ pub fn runtime() -> &'static Runtime {
     })
 }
 
-/// Runs a future with the deadline of a call.
+/// Blocks on a future, with the call timeout.
 #[track_caller]
 pub fn wait<T>(future: impl Future<Output = T>) -> T {
     let timed = async { tokio::time::timeout(CALL_DEADLINE, future).await };
@@ -60,7 +61,7 @@ struct Shared {
 impl Shared {
     fn say(&self, kind: &str, body: &str) {
         let mut up = self.up.lock().unwrap_or_else(PoisonError::into_inner);
-        // A server that has closed the stream hears no more; tests look at `is_closed`.
+        // Sending fails once the server has closed the stream; tests check `is_closed`.
         let _ = up.as_mut().map(|up| up.send_data(frame(&Payload::new(kind, body).encode_to_vec()), false));
     }
 
@@ -79,14 +80,14 @@ impl Shared {
     }
 }
 
-/// One transport. Dropping it closes the connection.
+/// One HTTP/2 connection, closed on drop.
 #[derive(Debug)]
 pub struct Grpc {
     sender: SendRequest<Bytes>,
     shared: Arc<Shared>,
     task: tokio::task::JoinHandle<()>,
     pings: Mutex<Option<h2::PingPong>>,
-    /// this end of the transport
+    /// local address of the connection
     pub local: SocketAddr,
 }
 
@@ -97,19 +98,19 @@ impl Drop for Grpc {
 }
 
 impl Grpc {
-    /// Opens a transport without TLS.
+    /// Connects without TLS.
     ///
     /// # Panics
-    /// When nobody is there.
+    /// If the connection fails.
     #[track_caller]
     pub fn connect(to: SocketAddr) -> Self {
         Self::try_connect(to).expect("a transport")
     }
 
-    /// As [`Grpc::connect`].
+    /// Like [`Grpc::connect`], but returns errors.
     ///
     /// # Errors
-    /// Nobody is there, or it does not speak HTTP/2.
+    /// Fails if the connection or the HTTP/2 handshake fails.
     pub fn try_connect(to: SocketAddr) -> io::Result<Self> {
         wait(async {
             let stream = TcpStream::connect(to).await?;
@@ -119,16 +120,16 @@ impl Grpc {
         })
     }
 
-    /// Speaks HTTP/2 over a transport, such as one of TLS.
+    /// Starts HTTP/2 on an existing transport, such as a TLS stream.
     ///
     /// # Errors
-    /// The other side does not.
+    /// Fails if the peer does not speak HTTP/2.
     pub async fn over<I>(io: I, local: SocketAddr) -> io::Result<Self>
     where
         I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let shared = Arc::new(Shared { answers: AtomicBool::new(true), ..Shared::default() });
-        // A stream that nobody reads must not take the room of the answers to calls.
+        // An unread stream must not exhaust the window that unary responses need.
         let mut builder = Builder::new();
         builder.initial_connection_window_size(CONNECTION_WINDOW);
         let (sender, mut connection) = builder.handshake(io).await.map_err(io::Error::other)?;
@@ -140,7 +141,7 @@ impl Grpc {
                 () = watcher.freeze.notified() => true,
             };
             if frozen {
-                // The transport stays open, and nobody is there.
+                // Keep the connection open without polling it.
                 std::future::pending::<()>().await;
             }
             watcher.ended.store(true, Ordering::Relaxed);
@@ -148,25 +149,25 @@ impl Grpc {
         Ok(Self { sender, shared, task, pings, local })
     }
 
-    /// Sends bytes as one message to a method; answers the message that came back.
+    /// Sends bytes as one message to a method and returns the response message.
     ///
     /// # Errors
-    /// What the server refused with.
+    /// Returns the server's error status.
     pub fn raw(&self, path: &str, message: &[u8]) -> Result<Vec<u8>, Refused> {
         self.send_frame(path, frame(message))
     }
 
-    /// Sends bytes as the whole body of a unary call.
+    /// Sends bytes as the entire body of a unary call.
     ///
     /// # Errors
-    /// What the server refused with.
+    /// Returns the server's error status.
     pub fn send_frame(&self, path: &str, bytes: Bytes) -> Result<Vec<u8>, Refused> {
         let mut sender = self.sender.clone();
         let request = request(path);
         wait(async move {
             sender = sender.ready().await.map_err(Refused::broken)?;
             let (response, mut up) = sender.send_request(request, false).map_err(Refused::broken)?;
-            // A server that refuses early answers all the same.
+            // A server that rejects the request early still responds.
             let _ = up.send_data(bytes, true);
             let response = response.await.map_err(Refused::broken)?;
             check(response.headers())?;
@@ -181,28 +182,28 @@ impl Grpc {
         })
     }
 
-    /// A unary call of the protocol.
+    /// Makes a unary call.
     ///
     /// # Panics
-    /// When it is not answered with a payload.
+    /// If the response is not a payload.
     #[track_caller]
     pub fn ask(&self, kind: &str, body: &str) -> Message {
         self.try_ask(kind, body).expect("a payload")
     }
 
-    /// As [`Grpc::ask`].
+    /// Like [`Grpc::call`], but returns errors.
     ///
     /// # Errors
-    /// What the server refused with.
+    /// Returns the server's error status.
     pub fn try_ask(&self, kind: &str, body: &str) -> Result<Message, Refused> {
         let message = Payload::new(kind, body).encode_to_vec();
         self.raw("/Request/request", &message).map(|bytes| Message::read(&bytes))
     }
 
-    /// A unary call with the token of a login.
+    /// Makes a unary call with an access token.
     ///
     /// # Panics
-    /// When it is not answered with a payload.
+    /// If the response is not a payload.
     #[track_caller]
     pub fn ask_as(&self, token: &str, kind: &str, body: &str) -> Message {
         let message = Payload::new(kind, body).header("accessToken", token).encode_to_vec();
@@ -216,7 +217,7 @@ impl Grpc {
         self.read(response);
     }
 
-    /// Reads a stream that was opened unread.
+    /// Starts reading a stream from [`Grpc::open_unread`].
     pub fn read(&self, response: h2::client::ResponseFuture) {
         let shared = self.shared.clone();
         let handler = async move {
@@ -224,7 +225,7 @@ impl Grpc {
                 let mut body = response.await?.into_body();
                 read_messages(&mut body, |bytes| shared.take(Message::read(bytes))).await
             };
-            // How it ended is for the test to judge.
+            // Tests check for themselves how the stream ended.
             let _: Result<(), h2::Error> = read.await;
             shared.stream_ended.store(true, Ordering::Relaxed);
         };
@@ -248,7 +249,7 @@ impl Grpc {
         let _ = up.as_mut().map(|up| up.send_data(bytes, false));
     }
 
-    /// Opens the stream, sends this setup and waits until it counts.
+    /// Opens the stream, sends `setup` and waits until the connection is registered.
     #[track_caller]
     pub fn set_up(self, setup: &str) -> Self {
         self.open();
@@ -257,7 +258,7 @@ impl Grpc {
         self
     }
 
-    /// Waits until the server knows this client.
+    /// Waits until the server has registered this connection.
     #[track_caller]
     pub fn wait_registered(&self) {
         eventually(CALL_DEADLINE, || {
@@ -266,52 +267,52 @@ impl Grpc {
         });
     }
 
-    /// Answers nothing on the stream any more; unary calls still work.
+    /// Stops replying to requests on the stream. Unary calls still work.
     pub fn stop_answering(&self) {
         self.shared.answers.store(false, Ordering::Relaxed);
     }
 
-    /// Answers again.
+    /// Resumes replying to requests on the stream.
     pub fn answer(&self) {
         self.shared.answers.store(true, Ordering::Relaxed);
     }
 
-    /// Falls silent as a machine does that lost its power: the transport stays open, nothing is answered.
+    /// Simulates a power loss: the connection stays open, but nothing responds.
     pub fn freeze(&self) {
         self.shared.freeze.notify_one();
     }
 
-    /// Sends an HTTP/2 ping and waits for its answer.
+    /// Sends an HTTP/2 ping and waits for the pong.
     ///
     /// # Errors
-    /// The transport is closed.
+    /// Fails if the connection is closed.
     pub fn ping(&self) -> Result<(), String> {
         let mut pings = self.pings.lock().unwrap_or_else(PoisonError::into_inner);
         let pings = pings.as_mut().expect("taken once");
         wait(pings.ping(h2::Ping::opaque())).map(drop).map_err(|error| error.to_string())
     }
 
-    /// Everything that came on the stream.
+    /// Returns all messages received on the stream.
     pub fn received(&self) -> Vec<Message> {
         self.shared.received.lock().map(|all| all.clone()).unwrap_or_default()
     }
 
-    /// Everything of one type that came on the stream.
+    /// Returns the messages of type `kind` received on the stream.
     pub fn received_of(&self, kind: &str) -> Vec<Message> {
         self.received().into_iter().filter(|message| message.kind == kind).collect()
     }
 
-    /// Forgets what came on the stream.
+    /// Discards the messages received so far.
     pub fn forget(&self) {
         if let Ok(mut all) = self.shared.received.lock() {
             all.clear();
         }
     }
 
-    /// Waits for a message on the stream.
+    /// Waits for a matching message on the stream.
     ///
     /// # Panics
-    /// When there is none before the deadline.
+    /// On timeout.
     #[track_caller]
     pub fn wait_for(&self, deadline: Duration, wanted: impl Fn(&Message) -> bool) -> Message {
         eventually(deadline, || {
@@ -320,7 +321,7 @@ impl Grpc {
         })
     }
 
-    /// Waits for a push of a service with exactly these hosts, and says how long that took.
+    /// Waits for a push of `service` with exactly these hosts. Returns it and the time waited.
     #[track_caller]
     pub fn wait_push(&self, deadline: Duration, service: &str, hosts: &[&str]) -> (Message, Duration) {
         let clock = Clock::start();

@@ -1,4 +1,4 @@
-//! A minimal HTTP/1.1 client: what a test writes is what goes over the wire.
+//! A minimal HTTP/1.1 client that sends requests exactly as written.
 
 use crate::secrets;
 use crate::wait::Clock;
@@ -8,9 +8,9 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// How long a request may take, connect to last byte.
+/// Timeout for a request, from connect to the last byte.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(20);
-/// Longest wait for one that the node holds: 30 s, and what a busy machine adds.
+/// Timeout for a long poll: 30 s plus slack for a busy machine.
 const HELD_DEADLINE: Duration = Duration::from_secs(45);
 
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -27,7 +27,7 @@ pub struct Request {
     target: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
-    /// how long its answer may take
+    /// response timeout
     deadline: Duration,
 }
 
@@ -43,7 +43,7 @@ impl Request {
         }
     }
 
-    /// One that the node holds until something changes.
+    /// Extends the timeout for a request that the node holds open.
     #[must_use]
     pub fn held(self) -> Self {
         Self { deadline: HELD_DEADLINE, ..self }
@@ -56,7 +56,7 @@ impl Request {
         self
     }
 
-    /// Sets the user agent, by which Nacos tells client kinds apart.
+    /// Sets the user agent, from which Nacos derives the client type.
     #[must_use]
     pub fn agent(self, value: &str) -> Self {
         self.header("User-Agent", value)
@@ -69,7 +69,7 @@ impl Request {
         self.header("Content-Type", "application/x-www-form-urlencoded;charset=UTF-8")
     }
 
-    /// Any body, of the type that it is said to be.
+    /// Sets a body with content type `kind`.
     #[must_use]
     pub fn body(mut self, kind: &str, body: impl Into<Vec<u8>>) -> Self {
         self.body = body.into();
@@ -111,11 +111,11 @@ impl Request {
 pub struct Reply {
     /// HTTP status
     pub status: u16,
-    /// header names in lower case
+    /// Header names in lower case.
     pub headers: Vec<(String, String)>,
-    /// body as text
+    /// Body as text.
     pub body: String,
-    /// the body of an answer that is none, such as an archive
+    /// body of a file download, such as an archive
     pub file: Vec<u8>,
 }
 
@@ -125,20 +125,20 @@ impl Reply {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
 
-    /// Status and body are exactly these.
+    /// Asserts the exact status and body.
     #[track_caller]
     pub fn is(&self, status: u16, body: &str) -> &Self {
         assert_eq!((self.status, self.body.as_str()), (status, body));
         self
     }
 
-    /// The v1 success answer: 200 and the two letters, byte for byte.
+    /// Asserts the v1 success response: status 200 and the body `ok`.
     #[track_caller]
     pub fn ok(&self) -> &Self {
         self.is(200, "ok")
     }
 
-    /// The status is this and the text occurs in the body.
+    /// Asserts the status, and that the body contains `text`.
     #[track_caller]
     pub fn has(&self, status: u16, text: &str) -> &Self {
         assert_eq!(self.status, status, "{}", self.body);
@@ -169,7 +169,7 @@ impl Reply {
         json["data"].clone()
     }
 
-    /// A v2/v3 failure: status, code, the code's fixed message; gives `data`.
+    /// Asserts the status, code and fixed message of a v2/v3 error, and returns its `data`.
     #[track_caller]
     pub fn failure(&self, status: u16, code: u32, message: &str) -> Value {
         let json = self.value();
@@ -210,7 +210,7 @@ fn broken(text: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
-/// A body cut short is an error: it must not pass for a shorter answer.
+/// Rejects a truncated body, which must not pass as a shorter response.
 fn whole(body: &[u8], length: Option<usize>) -> io::Result<Vec<u8>> {
     match length {
         Some(length) if body.len() < length => Err(broken("body cut short")),
@@ -234,18 +234,18 @@ fn unchunk(mut rest: &[u8]) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Sends requests to one node, each over a connection of its own.
+/// Sends requests to one node, each on a new connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http {
-    /// where to
+    /// address of the node
     pub addr: SocketAddr,
 }
 
 impl Http {
-    /// Sends one request and reads the whole answer.
+    /// Sends one request and reads the entire response.
     ///
     /// # Errors
-    /// When the node cannot be reached, or the answer is missing, late or cut short.
+    /// Fails if the node is unreachable, or the response is missing, late or truncated.
     pub fn try_send(&self, request: &Request) -> io::Result<Reply> {
         let clock = Clock::start();
         let mut stream = TcpStream::connect_timeout(&self.addr, REQUEST_DEADLINE)?;
@@ -267,16 +267,16 @@ impl Http {
     /// Sends one request.
     ///
     /// # Panics
-    /// When there is no answer.
+    /// If there is no response.
     #[track_caller]
     pub fn send(&self, request: &Request) -> Reply {
         let reply = self.try_send(request);
-        // a body may have megabytes
+        // The body may be megabytes long.
         let Request { method, target, body, .. } = request;
         let start = String::from_utf8_lossy(&body[..body.len().min(200)]);
         assert!(reply.is_ok(), "{method} {target} {start} ({} bytes): {reply:?}", body.len());
         let reply = reply.expect("just checked");
-        // The first administrator is told his own password, as Nacos tells it.
+        // As in Nacos, creating the first administrator echoes the password.
         let shown = if target.ends_with("/admin") { None } else { secrets::shown(&reply.body) };
         assert_eq!(shown, None, "{method} {target} is answered with a secret");
         reply
@@ -288,25 +288,25 @@ impl Http {
         self.send(&Request::new("GET", target))
     }
 
-    /// `POST`, everything in the query.
+    /// `POST`, with all parameters in the query.
     #[track_caller]
     pub fn post(&self, target: impl Into<String>) -> Reply {
         self.send(&Request::new("POST", target))
     }
 
-    /// `PUT`, everything in the query.
+    /// `PUT`, with all parameters in the query.
     #[track_caller]
     pub fn put(&self, target: impl Into<String>) -> Reply {
         self.send(&Request::new("PUT", target))
     }
 
-    /// `PATCH`, everything in the query.
+    /// `PATCH`, with all parameters in the query.
     #[track_caller]
     pub fn patch(&self, target: impl Into<String>) -> Reply {
         self.send(&Request::new("PATCH", target))
     }
 
-    /// `DELETE`, everything in the query.
+    /// `DELETE`, with all parameters in the query.
     #[track_caller]
     pub fn delete(&self, target: impl Into<String>) -> Reply {
         self.send(&Request::new("DELETE", target))

@@ -1,9 +1,8 @@
-//! What the end-to-end tests share: a real node in its own process, a client that sends literal
-//! HTTP, one that speaks gRPC, a UDP subscriber, targets for health checks, MariaDB servers, real SDKs,
-//! and waiting with a deadline.
+//! Support library for the end-to-end tests: real nodes in child processes, literal HTTP and gRPC clients, a
+//! UDP subscriber, health check targets, MariaDB servers, real SDKs, and polling with a deadline.
 //!
-//! Nothing here knows Muster's own types. Requests and answers in the tests are literal text, so
-//! that a mistake in the server cannot be repeated, and hidden, by its tests.
+//! It does not use Muster's own types. Requests and responses are literal text, so that the tests cannot
+//! repeat and hide a bug in the server.
 
 pub mod client;
 pub mod cluster;

@@ -1,38 +1,38 @@
-//! Whether a history of reads and writes of one register is linearizable: whether every operation can be given one
-//! moment between its start and its end so that each read sees the write before it.
+//! Linearizability checker for a single register.
 //!
-//! The search of Wing and Gong with Lowe's memory of states that led nowhere.
+//! Searches for an instant between the start and end of each operation such that every read sees the
+//! preceding write. This is the algorithm of Wing and Gong with Lowe's memoization.
 
 use std::collections::HashSet;
 use std::time::Duration;
 
-/// What was done.
+/// A read or a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// wrote this; every write of a history has its own value
+    /// value written, unique within a history
     Write(u64),
-    /// saw this; none before the first write
+    /// value read; `None` before the first write
     Read(Option<u64>),
 }
 
 /// One operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// when it was asked for
+    /// invocation time
     pub start: Duration,
-    /// when it was answered; none where it is not known whether it happened, or still will
+    /// response time; `None` if the outcome is unknown and it may still take effect
     pub end: Option<Duration>,
-    /// what was done
+    /// the read or write
     pub action: Action,
 }
 
-/// Finds an order, or says up to where one was found.
+/// Checks that `history` is linearizable.
 ///
 /// # Errors
-/// The operations that fit nowhere.
+/// Describes the operations around the furthest point that the search reached.
 pub fn linearizable(history: &[Operation]) -> Result<(), String> {
     let mut history = history.to_vec();
-    // A read that was not answered says nothing.
+    // A read without a response constrains nothing.
     history.retain(|one| one.end.is_some() || matches!(one.action, Action::Write(_)));
     history.sort_by_key(|one| one.start);
     let mut search =
@@ -57,14 +57,14 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// `first`: everything before it is done.
+    /// All operations before `first` are already linearized.
     fn go(&mut self, value: Option<u64>, first: usize) -> bool {
         let first = (first..self.done.len()).find(|at| !self.done[*at]).unwrap_or(self.done.len());
         self.best = self.best.max(first);
         let open = || (first..self.history.len()).filter(|at| !self.done[*at]);
-        // Nothing that began after this may come before what ended then.
+        // An operation that started after this cannot be next.
         let Some(bound) = open().filter_map(|at| self.history[at].end).min() else { return true };
-        // What is before `first` is done, so the rest tells states apart.
+        // Everything before `first` is done, so the suffix identifies the state.
         if !self.seen.insert((self.done[first..].to_vec(), value)) {
             return false;
         }

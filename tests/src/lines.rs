@@ -1,4 +1,4 @@
-//! A server that speaks lines as its script says: for probes that send one and expect another.
+//! A scripted line-based server, for probes that send one line and expect another.
 
 use crate::wait::pause;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -7,23 +7,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// What happens on each connection.
+/// Behaviour on each connection.
 #[derive(Clone, Debug)]
 pub enum Script {
-    /// reads a line, then sends these pieces and closes
+    /// reads a line, sends these chunks and closes
     Answer(Vec<Vec<u8>>),
-    /// sends this before it was asked, then closes when the other side does
+    /// sends this greeting, then closes when the peer does
     Greet(Vec<u8>),
-    /// reads a line and closes
+    /// Reads a line and closes.
     Close,
-    /// closes with the line unread, which the system tells the other side as a reset
+    /// closes with the line unread, so that the peer sees a reset
     Reset,
-    /// says nothing until the other side closes
+    /// sends nothing until the peer closes
     Hang,
 }
 
 impl Script {
-    /// One answer, in one piece.
+    /// Responds with a single chunk.
     pub fn answer(bytes: impl Into<Vec<u8>>) -> Self {
         Self::Answer(vec![bytes.into()])
     }
@@ -32,7 +32,7 @@ impl Script {
 /// The server.
 #[derive(Debug)]
 pub struct LineTarget {
-    /// its port on 127.0.0.1
+    /// Its port on 127.0.0.1.
     pub port: u16,
     shared: Arc<Shared>,
 }
@@ -67,12 +67,12 @@ impl LineTarget {
         Self { port, shared }
     }
 
-    /// Does this from the next connection on.
+    /// Sets the script for new connections.
     pub fn change(&self, script: Script) {
         *self.shared.script.lock().expect("no one panics with it") = script;
     }
 
-    /// The lines that came, with their ends.
+    /// Returns the lines received, with their terminators.
     pub fn heard(&self) -> Vec<String> {
         self.shared.heard.lock().expect("no one panics with it").clone()
     }
@@ -86,7 +86,7 @@ impl Drop for LineTarget {
 }
 
 impl Shared {
-    /// The other side may be gone at any time, which is no failure.
+    /// Ignores I/O errors, since the peer may disconnect at any time.
     fn serve(&self, mut stream: TcpStream) {
         let script = self.script.lock().expect("no one panics with it").clone();
         let _ = stream.set_nodelay(true);
@@ -95,7 +95,7 @@ impl Shared {
                 self.hear(&stream);
                 for (nth, piece) in pieces.iter().enumerate() {
                     if nth > 0 {
-                        // or the system may send both at once; the answer is the same either way
+                        // Discourage coalescing of the chunks. The response is the same either way.
                         pause(Duration::from_millis(10));
                     }
                     let _ = stream.write_all(piece);

@@ -1,4 +1,4 @@
-//! Nodes on which one has to log in.
+//! Nodes that require authentication.
 
 use crate::secrets::MARKER;
 use crate::{Config, Node, Reply, Request, encode};
@@ -9,10 +9,10 @@ pub fn first_password() -> String {
     format!("{MARKER}-nacos")
 }
 
-/// A node whose clients have to log in, with an administrator.
+/// Starts a node that requires clients to log in, and creates its administrator.
 ///
 /// # Panics
-/// When it cannot be had.
+/// If either step fails.
 #[track_caller]
 pub fn closed(config: Config) -> Node {
     let node = Node::with(config.text("access", "clients", "login"));
@@ -20,10 +20,10 @@ pub fn closed(config: Config) -> Node {
     node
 }
 
-/// Creates the first administrator, who is `nacos`, as somebody who can read the node's files.
+/// Creates the first administrator, `nacos`, with the bootstrap token from the data directory.
 ///
 /// # Panics
-/// When there is one already.
+/// If an administrator already exists.
 #[track_caller]
 pub fn administer(node: &Node) {
     let file = node.data().join("first-administrator.token");
@@ -40,29 +40,29 @@ pub fn log_in(node: &Node, name: &str, password: &str) -> Reply {
     node.send(&Request::new("POST", "/nacos/v1/auth/users/login").form(form))
 }
 
-/// The token of a login.
+/// Returns the access token from a login response.
 #[track_caller]
 pub fn token_of(reply: &Reply) -> String {
     reply.json()["accessToken"].as_str().expect("a token").to_owned()
 }
 
-/// Somebody who is logged in.
+/// A logged-in user.
 #[derive(Clone, Debug)]
 pub struct Somebody<'n> {
-    /// the node
+    /// The node.
     pub node: &'n Node,
-    /// his token
+    /// access token
     pub token: String,
 }
 
 impl<'n> Somebody<'n> {
-    /// The first administrator.
+    /// Logs in as the first administrator.
     #[track_caller]
     pub fn first(node: &'n Node) -> Self {
         Self { node, token: token_of(&log_in(node, "nacos", &first_password())) }
     }
 
-    /// A new user with a role of his own that may do this.
+    /// Creates a user with a dedicated role that has `permissions`, and logs in as that user.
     #[track_caller]
     pub fn create(&self, name: &str, permissions: &[(&str, &str)]) -> Self {
         let (node, password) = (self.node, format!("{MARKER}-{name}"));
@@ -76,13 +76,13 @@ impl<'n> Somebody<'n> {
         Self { node, token: token_of(&log_in(node, name, &password)) }
     }
 
-    /// A request of his.
+    /// Sends a request as this user.
     pub fn send(&self, method: &str, target: &str) -> Reply {
         let bearer = format!("Bearer {}", self.token);
         self.node.send(&Request::new(method, target).header("Authorization", &bearer))
     }
 
-    /// The `data` of what he is answered.
+    /// Sends a `GET` as this user and returns the response's `data`.
     #[track_caller]
     pub fn data(&self, target: &str) -> Value {
         self.send("GET", target).data()

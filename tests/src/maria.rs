@@ -1,5 +1,5 @@
-//! Real MariaDB servers, as Debian packages them: each in its own folder and on its own loopback
-//! port, none of them the system's.
+//! Real MariaDB servers from the Debian package, each with its own directory and loopback port. The system's
+//! server is never used.
 
 use crate::ports::free_port;
 use crate::process::{Process, run};
@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long a server may take to start.
+/// Timeout for server startup.
 pub const START_DEADLINE: Duration = Duration::from_secs(60);
 
 /// A running server.
@@ -17,11 +17,11 @@ pub const START_DEADLINE: Duration = Duration::from_secs(60);
 pub struct Maria {
     process: Process,
     folder: TempDir,
-    /// its port on 127.0.0.1
+    /// Its port on 127.0.0.1.
     pub port: u16,
 }
 
-/// The server's program: Debian has it in a folder that is not in every path.
+/// Locates a MariaDB binary. Debian installs the server in a directory that may not be in `PATH`.
 fn program(name: &str) -> PathBuf {
     let places = ["/usr/sbin", "/usr/bin", "/usr/local/bin"];
     let found = places.map(|place| Path::new(place).join(name)).into_iter().find(|path| path.exists());
@@ -29,7 +29,7 @@ fn program(name: &str) -> PathBuf {
     found.unwrap_or_default()
 }
 
-/// The account the server runs as: it refuses to be root without being told.
+/// Returns `--user=root` when run as root, which the server otherwise refuses.
 fn account() -> Vec<String> {
     let id = Command::new("id").arg("-u").output();
     let root = id.is_ok_and(|out| out.stdout.starts_with(b"0"));
@@ -37,10 +37,10 @@ fn account() -> Vec<String> {
 }
 
 impl Maria {
-    /// Starts an empty server with this id and further options.
+    /// Starts an empty server with this id and extra options.
     ///
     /// # Panics
-    /// When it does not start.
+    /// If it fails to start.
     #[track_caller]
     pub fn start(id: u32, options: &[&str]) -> Self {
         let folder = TempDir::with_prefix("muster-maria-").expect("a temporary folder");
@@ -48,7 +48,7 @@ impl Maria {
         std::fs::create_dir(folder.path().join("tmp")).expect("a temporary folder");
         run(
             Command::new(program("mariadb-install-db"))
-                // servers that share a folder for temporary tables delete each other's
+                // Servers that share a directory delete each other's temporary tables.
                 .env("TMPDIR", folder.path().join("tmp"))
                 .args(["--no-defaults", "--auth-root-authentication-method=normal", "--skip-test-db"])
                 .arg(format!("--datadir={}", data.display()))
@@ -76,7 +76,7 @@ impl Maria {
     /// Runs SQL as root over the server's socket.
     ///
     /// # Panics
-    /// When the server refuses it.
+    /// If the statement fails.
     #[track_caller]
     pub fn query(&self, sql: &str) -> String {
         let answer = self.try_query(sql);
@@ -87,7 +87,7 @@ impl Maria {
     /// Runs SQL as root over the server's socket.
     ///
     /// # Errors
-    /// What the client says when the server cannot be reached or refuses.
+    /// Returns the client's error output if the connection or the statement fails.
     pub fn try_query(&self, sql: &str) -> Result<String, String> {
         let socket = self.folder.path().join("socket");
         let output = Command::new(program("mariadb"))
@@ -103,14 +103,14 @@ impl Maria {
         }
     }
 
-    /// The one value that a query gives.
+    /// Returns the single value that a query yields.
     #[track_caller]
     pub fn value(&self, sql: &str) -> String {
         self.query(sql).lines().nth(1).unwrap_or_default().to_owned()
     }
 
-    /// Makes this server, set up like `primary` but with a history of its own, a replica of it:
-    /// forgets that history and starts from what `primary` has done.
+    /// Discards this server's binary log and replicates from the current position of `primary`. Both must
+    /// have been set up alike.
     #[track_caller]
     pub fn follow_afresh(&self, primary: &Maria) {
         let position = primary.value("select @@gtid_binlog_pos");
@@ -119,10 +119,10 @@ impl Maria {
         self.follow(primary);
     }
 
-    /// Makes this server follow `primary` by GTID, and waits until both threads run.
+    /// Starts GTID replication from `primary` and waits until both replication threads run.
     ///
     /// # Panics
-    /// When replication does not start.
+    /// If replication does not start.
     #[track_caller]
     pub fn follow(&self, primary: &Maria) {
         let port = primary.port;

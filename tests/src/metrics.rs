@@ -1,9 +1,9 @@
-//! Whether a text is what Prometheus takes, and follows its rules for names: those of `promtool check metrics`, and a
-//! few that it leaves to the scraper.
+//! Linter for the Prometheus text format. Applies the rules of `promtool check metrics` and a few that it
+//! leaves to the scraper.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Parts of names that are other units than the base ones, or short for one.
+/// Name segments that are non-base or abbreviated units.
 const UNITS: [&str; 18] = [
     "ms",
     "us",
@@ -26,10 +26,10 @@ const UNITS: [&str; 18] = [
 ];
 
 type Labels = Vec<(String, String)>;
-/// Name, labels in their order, number.
+/// Name, ordered labels and value.
 type Sample<'a> = (&'a str, Labels, f64);
 
-/// What is said of one metric, and its samples.
+/// Metadata and samples of one metric.
 #[derive(Debug, Default)]
 struct Metric<'a> {
     help: Option<&'a str>,
@@ -37,7 +37,7 @@ struct Metric<'a> {
     samples: Vec<Sample<'a>>,
 }
 
-/// All that is wrong with a text, one line each.
+/// Returns one line for each problem in `text`.
 pub fn problems(text: &str) -> Vec<String> {
     let mut metrics: BTreeMap<&str, Metric<'_>> = BTreeMap::new();
     let (mut current, mut problems) = ("", Vec::new());
@@ -101,7 +101,7 @@ fn sample(line: &str) -> Option<Sample<'_>> {
     Some((name, labels, rest.strip_prefix(' ')?.parse().ok()?))
 }
 
-/// Text up to its closing quote, and what follows.
+/// Returns the unescaped text before the closing quote, and the remainder.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let (mut value, mut all) = (String::new(), text.char_indices());
     while let Some((at, one)) = all.next() {
@@ -147,10 +147,10 @@ fn of(name: &str, metric: &Metric<'_>) -> Vec<String> {
     problems
 }
 
-/// The numbers of one histogram in their order, but for its sum, and the endings of their names.
+/// The bucket and count values of one histogram, in order, and the name suffixes seen.
 type Rising<'a> = (Vec<f64>, BTreeSet<&'a str>);
 
-/// Each histogram rises to its count.
+/// Checks that the buckets of each histogram are cumulative and end at its count.
 fn histogram(samples: &[Sample<'_>]) -> Vec<String> {
     let mut all: BTreeMap<Vec<&(String, String)>, Rising<'_>> = BTreeMap::new();
     for (name, labels, number) in samples {

@@ -1,4 +1,4 @@
-//! A real node: the `muster` binary in its own process, with its own data folder and ports.
+//! A real node: the `muster` binary in a child process, with its own data directory and ports.
 
 use crate::config::Config;
 use crate::http::Http;
@@ -13,10 +13,10 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long a node may take to start. The first start ever compiles the bundled plugins.
+/// Timeout for startup. The very first start compiles the bundled plugins.
 pub const START_DEADLINE: Duration = Duration::from_secs(300);
 
-/// How long a node may take to drain.
+/// Timeout for graceful shutdown.
 pub const STOP_DEADLINE: Duration = Duration::from_secs(30);
 
 /// A running node. Dereferences to the HTTP client that talks to it.
@@ -47,29 +47,29 @@ pub fn binary() -> PathBuf {
 }
 
 impl Node {
-    /// Starts a node with Nacos's defaults and an empty data folder.
+    /// Starts a node with the Nacos defaults and an empty data directory.
     ///
     /// # Panics
-    /// When it is not ready in time.
+    /// If it is not ready in time.
     #[track_caller]
     pub fn start() -> Self {
         Self::with(Config::new())
     }
 
-    /// Starts a node with these settings and an empty data folder.
+    /// Starts a node with `config` and an empty data directory.
     ///
     /// # Panics
-    /// When it is not ready in time.
+    /// If it is not ready in time.
     #[track_caller]
     pub fn with(config: Config) -> Self {
         Self::over(config, |_| ())
     }
 
-    /// Starts a node with these settings; `prepare` may fill its data folder before, which is not there yet
-    /// ([`copy_folder`]).
+    /// Starts a node after `prepare` has had the chance to create and fill its data directory (see
+    /// [`copy_dir`]).
     ///
     /// # Panics
-    /// When it is not ready in time.
+    /// If it is not ready in time.
     #[track_caller]
     pub fn over(config: Config, prepare: impl FnOnce(&Path)) -> Self {
         let folder = TempDir::with_prefix("muster-node-").expect("a temporary folder");
@@ -79,62 +79,63 @@ impl Node {
         Self { process, http, folder, config }
     }
 
-    /// The client of the node's HTTP, for another thread.
+    /// Returns an HTTP client that can be moved to another thread.
     pub fn http(&self) -> Http {
         self.http
     }
 
-    /// The folder that holds the settings file and the data.
+    /// Returns the directory that holds the settings file and the data.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// The data folder.
+    /// Returns the data directory.
     pub fn data(&self) -> PathBuf {
         self.folder.path().join("data")
     }
 
-    /// Deletes the data folder, whether the node runs or not.
+    /// Deletes the data directory, even while the node is running.
     ///
     /// # Panics
-    /// When it cannot be deleted.
+    /// If it cannot be deleted.
     pub fn delete_data(&self) {
         let data = self.data();
-        // a node that runs may just have made another file in it
+        // A running node may have just created another file.
         crate::eventually(Duration::from_secs(5), || match std::fs::remove_dir_all(&data) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.to_string()),
             _ => Ok(()),
         });
     }
 
-    /// Copies the data folder as it is at this moment. The node must have ended, or stand still.
+    /// Copies the data directory. The node must be stopped or paused.
     ///
     /// # Panics
-    /// When it cannot be copied.
+    /// If copying fails.
     pub fn copy_data(&self) -> TempDir {
         let to = TempDir::with_prefix("muster-copy-").expect("a temporary folder");
         copy_folder(&self.data(), to.path());
         to
     }
 
-    /// Puts a copy in the place of the data folder; the node must have ended.
+    /// Replaces the data directory with a copy of `data`. The node must be stopped.
     ///
     /// # Panics
-    /// When one cannot be deleted, or the other not be copied.
+    /// If deleting or copying fails.
     pub fn set_data_back(&self, data: &Path) {
         self.delete_data();
         copy_folder(data, &self.data());
     }
 
-    /// Lets no file of the running process grow beyond so many bytes more than the durable data have now; none lifts that.
+    /// Limits the process's file size to the current size of the data file plus `headroom` bytes. `None`
+    /// removes the limit.
     ///
     /// # Panics
-    /// When the system refuses.
+    /// If `prlimit` fails.
     #[track_caller]
     pub fn limit_growth(&self, more: Option<u64>) {
         let has = std::fs::metadata(self.data().join("muster.redb")).expect("the durable data").len();
         let most = more.map_or_else(|| "unlimited".to_owned(), |more| (has + more).to_string());
-        // only the soft limit: whoever set it may lift it
+        // Set only the soft limit, so that it can be raised again.
         let (whom, what) = (format!("--pid={}", self.id()), format!("--fsize={most}:"));
         run(Command::new("prlimit").args([whom, what]), Duration::from_secs(10));
     }
@@ -144,10 +145,10 @@ impl Node {
         self.http.addr.port()
     }
 
-    /// Where 2.x and 3.x clients connect.
+    /// Returns the gRPC address for 2.x and 3.x clients.
     ///
     /// # Panics
-    /// When it was told to have no such port.
+    /// If gRPC is disabled.
     #[track_caller]
     pub fn grpc(&self) -> SocketAddr {
         let line = self.process.log.line("muster ready ").expect("it is ready");
@@ -155,10 +156,10 @@ impl Node {
         address.expect("a port for gRPC")
     }
 
-    /// A number of `/metrics`.
+    /// Returns a value from `/metrics`.
     ///
     /// # Panics
-    /// When there is none of this name.
+    /// If there is no such metric.
     #[track_caller]
     pub fn metric(&self, name: &str) -> f64 {
         let text = self.http.get("/metrics").body;
@@ -166,21 +167,21 @@ impl Node {
         line.unwrap_or_else(|| unreachable!("no {name} in {text}"))
     }
 
-    /// Memory of the process, in bytes.
+    /// Returns the resident set size in bytes.
     ///
     /// # Panics
-    /// When it has ended.
+    /// If the process has exited.
     #[track_caller]
     pub fn resident(&self) -> u64 {
         self.memory("VmRSS:")
     }
 
-    /// By how many bytes that grows during `work`, at most.
+    /// Returns the peak growth of the resident set during `action`, in bytes.
     ///
     /// # Panics
-    /// When it does not run.
+    /// If the process has exited.
     pub fn peak_growth(&self, work: impl FnOnce()) -> u64 {
-        // The kernel forgets the former peak. Source: proc_pid_clear_refs(5).
+        // Resets the peak. Source: proc_pid_clear_refs(5).
         std::fs::write(format!("/proc/{}/clear_refs", self.id()), "5").expect("it runs");
         let before = self.resident();
         work();
@@ -193,7 +194,7 @@ impl Node {
         line.split_whitespace().next().and_then(|text| text.parse::<u64>().ok()).expect("a number") * 1024
     }
 
-    /// What the node has written to its outputs since it was started.
+    /// Returns the node's stdout and stderr since its last start.
     pub fn log(&self) -> String {
         self.process.log.text()
     }
@@ -218,26 +219,26 @@ impl Node {
         self.process.signal(name);
     }
 
-    /// Lets the process stand still (`SIGSTOP`) until `go` returns.
+    /// Suspends the process (`SIGSTOP`) while `action` runs.
     pub fn pause_while(&self, go: impl FnOnce()) {
         self.process.signal("STOP");
         go();
         self.process.signal("CONT");
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the process to exit.
     ///
     /// # Panics
-    /// When it does not end in time.
+    /// On timeout.
     #[track_caller]
     pub fn wait(&mut self) -> ExitStatus {
         self.process.wait(STOP_DEADLINE)
     }
 
-    /// Stops the node in order; it must leave with 0.
+    /// Stops the node gracefully.
     ///
     /// # Panics
-    /// When it does not.
+    /// Unless it exits with code 0.
     #[track_caller]
     pub fn stop(&mut self) {
         self.terminate();
@@ -245,10 +246,10 @@ impl Node {
         assert_eq!(status.code(), Some(0), "{}", self.log());
     }
 
-    /// Starts the node again over the same data; it must have ended.
+    /// Restarts the stopped node with the same data.
     ///
     /// # Panics
-    /// When it is not ready in time.
+    /// If it is not ready in time.
     #[track_caller]
     pub fn start_again(&mut self) {
         let (process, http) = launch(&self.config, self.folder.path());
@@ -256,7 +257,7 @@ impl Node {
         self.http = http;
     }
 
-    /// As [`Node::start_again`], with other settings.
+    /// Like [`Node::start_again`], with new settings.
     #[track_caller]
     pub fn start_again_with(&mut self, config: Config) {
         let port = self.port();
@@ -266,10 +267,10 @@ impl Node {
 }
 
 impl Node {
-    /// Writes other settings into the node's file. It runs on; what it reads again is its own business.
+    /// Rewrites the settings file without restarting or signalling the node.
     ///
     /// # Panics
-    /// When the file cannot be written.
+    /// If the file cannot be written.
     pub fn write_settings(&mut self, config: Config) {
         let port = self.port();
         self.config = config.with_port(|| port);
@@ -278,20 +279,20 @@ impl Node {
     }
 }
 
-/// Copies what is in a folder; `to` may be missing.
+/// Copies the contents of a directory, creating `to` if needed.
 ///
 /// # Panics
-/// When it cannot be copied.
+/// If copying fails.
 #[track_caller]
 pub fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a folder");
     run(Command::new("cp").arg("-a").arg(from.join(".")).arg(to), Duration::from_secs(60));
 }
 
-/// Writes the settings file and gives the command that starts a node over `folder`.
+/// Writes the settings file and returns the command that starts a node in the given directory.
 ///
 /// # Panics
-/// When the file cannot be written.
+/// If the file cannot be written.
 pub fn command(config: &Config, folder: &Path) -> Command {
     let data = folder.join("data");
     let file = folder.join("muster.toml");

@@ -1,4 +1,4 @@
-//! Ports that stay free while nobody listens on them.
+//! Allocation of ports that stay free while unbound.
 
 use socket2::{Domain, SockRef, Socket, Type};
 use std::net::{Shutdown, SocketAddr, TcpListener};
@@ -6,33 +6,33 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
-/// A port below the range from which the system gives ports of its own accord, so that nobody takes
-/// it while a node restarts; the gRPC ports beside it (+1000, +1001) are free as well. Every call
-/// gives another.
+/// Returns a new free port whose gRPC ports (+1000, +1001) are free as well.
+///
+/// The port is below the ephemeral range, so the OS does not reassign it while a node restarts.
 ///
 /// # Panics
-/// When there is none.
+/// If there is none.
 pub fn free_port() -> u16 {
-    // runs of tests at the same time start at different places
+    // Concurrent test runs start at different offsets.
     let start = std::process::id() * 97;
     let ports = (0..4000).map(|_| 10_000 + (start + NEXT.fetch_add(3, Ordering::Relaxed)) % 20_000);
     let mut ports = ports.filter_map(|port| u16::try_from(port).ok());
     ports.find(|port| [0, 1000, 1001].iter().all(|offset| is_free(port + offset))).expect("a free port")
 }
 
-/// Binds without listening. A program that another test starts holds copies of this process's sockets until its `exec`, and
-/// a copy that listens would keep the port taken.
+/// Binds without listening. A child spawned by another test inherits this process's sockets until its `exec`,
+/// and a listening copy would keep the port in use.
 fn is_free(port: u16) -> bool {
     let bind = |socket: Socket| {
-        socket.set_reuse_address(true)?; // as all who listen here do; it does not bind where somebody listens
+        socket.set_reuse_address(true)?; // like all listeners here; binding still fails if the port has a listener
         socket.bind(&SocketAddr::from(([127, 0, 0, 1], port)).into())
     };
     Socket::new(Domain::IPV4, Type::STREAM, None).and_then(bind).is_ok()
 }
 
-/// Ends listening and wakes who accepts, for copies of the socket in other processes, too: nobody connects any more.
+/// Shuts the listener down, including copies inherited by other processes, and wakes any blocked `accept`.
 pub(crate) fn stop_listening(listener: &TcpListener) {
-    // fails where it had ended before
+    // Fails if it is already shut down.
     let _ = SockRef::from(listener).shutdown(Shutdown::Both);
 }
 

@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The setting of a node that says whom it may dial for its health checks, over whatever is in its file.
+/// Environment variable that sets a node's health check target allow-list, overriding its settings file.
 pub const TARGETS: &str = "MUSTER_HEALTH__TARGETS";
 
-/// A node that this command is or starts dials nobody but this machine. One that has [`TARGETS`] already may exclude
-/// parts of the loopback.
+/// Restricts the health checks of any node that `command` starts to loopback. An existing [`TARGETS`] value
+/// may narrow this further.
 ///
 /// # Panics
-/// When it names any other address.
+/// If that value allows any other address.
 #[track_caller]
 pub fn keep_to_loopback(command: &mut Command) {
     let own = command.get_envs().find(|(name, _)| *name == TARGETS).and_then(|(_, value)| value);
@@ -48,7 +48,7 @@ impl Log {
         self.0.lock().map(|text| text.get(from..).unwrap_or_default().to_owned()).unwrap_or_default()
     }
 
-    /// The first complete line with this start.
+    /// Returns the first complete line that begins with `start`.
     pub fn line(&self, start: &str) -> Option<String> {
         let text = self.text();
         text.split_inclusive('\n')
@@ -75,42 +75,42 @@ impl Log {
     }
 }
 
-/// A child process with its output; killed when dropped, and also when the test process ends
-/// without dropping it (nodes shared by many tests live in statics).
+/// A child process and its output. It is killed on drop, and also if the test process exits without dropping
+/// it (shared nodes live in statics).
 #[derive(Debug)]
 pub struct Process {
     child: Child,
     guard: Child,
-    // the guard waits for the end of this pipe, which the system closes with the test process
+    // The guard waits for EOF on this pipe, which the OS closes when the test process exits.
     _guard_pipe: Option<ChildStdin>,
     readers: [JoinHandle<()>; 2],
-    /// what it wrote to both outputs
+    /// combined stdout and stderr
     pub log: Log,
 }
 
 impl Process {
-    /// Starts the command. `scratch` is removed if the tests end without dropping this.
+    /// Starts the command. `scratch` is removed if the test process exits without dropping the result.
     ///
     /// # Panics
-    /// When the program cannot be started.
+    /// If the program cannot be started.
     #[track_caller]
     pub fn start(command: &mut Command, scratch: Option<&Path>) -> Self {
         Self::start_reading(command, Stdio::null(), scratch)
     }
 
-    /// As [`Process::start`], with an input that [`Process::input`] gives, and always a `scratch`.
+    /// Like [`Process::start`], with a piped stdin (see [`Process::input`]).
     ///
     /// # Panics
-    /// When the program cannot be started.
+    /// If the program cannot be started.
     #[track_caller]
     pub fn start_with_input(command: &mut Command, scratch: &Path) -> Self {
         Self::start_reading(command, Stdio::piped(), Some(scratch))
     }
 
-    /// As [`Process::start`], with outputs whose other ends are closed: what it writes is refused.
+    /// Like [`Process::start`], but closes the read ends of stdout and stderr, so that writes fail.
     ///
     /// # Panics
-    /// When the program cannot be started.
+    /// If the program cannot be started.
     #[track_caller]
     pub fn start_unread(command: &mut Command, scratch: Option<&Path>) -> Self {
         let mut child = spawn(command, Stdio::null());
@@ -136,7 +136,7 @@ impl Process {
         Self { child, guard, _guard_pipe: pipe, readers, log }
     }
 
-    /// Where to write to the process; once.
+    /// Takes the process's stdin.
     pub fn input(&mut self) -> Option<ChildStdin> {
         self.child.stdin.take()
     }
@@ -146,13 +146,13 @@ impl Process {
         self.child.id()
     }
 
-    /// `SIGKILL`, and waits for the end.
+    /// Sends `SIGKILL` and waits for the process to exit.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// Asks for an orderly end (`SIGTERM`).
+    /// Requests a graceful shutdown (`SIGTERM`).
     pub fn terminate(&self) {
         self.signal("TERM");
     }
@@ -167,10 +167,10 @@ impl Process {
         assert!(sent.is_ok_and(|s| s.success()), "kill -s {name} {}", self.id());
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the process to exit.
     ///
     /// # Panics
-    /// When it is still running at the deadline.
+    /// On timeout.
     #[track_caller]
     pub fn wait(&mut self, deadline: Duration) -> ExitStatus {
         eventually(deadline, || match self.child.try_wait() {
@@ -179,10 +179,10 @@ impl Process {
         })
     }
 
-    /// Waits for the end of the process and of its outputs: how it ended, and all that it wrote.
+    /// Waits for the process to exit and its pipes to close. Returns the exit status and all output.
     ///
     /// # Panics
-    /// When it is still running at the deadline, or what it started holds its outputs.
+    /// On timeout, which includes a descendant keeping the pipes open.
     #[track_caller]
     pub fn finish(&mut self, deadline: Duration) -> (ExitStatus, String) {
         let status = self.wait(deadline);
@@ -191,7 +191,7 @@ impl Process {
         (status, self.log.text())
     }
 
-    /// Whether it has ended, and how.
+    /// Returns the exit status, or `None` while the process is running.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().ok().flatten()
     }
@@ -199,7 +199,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // the guard first: later the process id may belong to somebody else
+        // Kill the guard first: afterwards the process id may be reused.
         let _ = self.guard.kill();
         let _ = self.guard.wait();
         self.kill();
@@ -214,7 +214,7 @@ fn spawn(command: &mut Command, input: Stdio) -> Child {
     child.expect("just checked")
 }
 
-/// A shell that waits for the end of its input and then ends the process.
+/// Spawns a shell that kills process `id` when the shell's stdin closes.
 fn guard(id: u32, scratch: Option<&Path>) -> Child {
     let script = "cat >/dev/null; kill -9 \"$1\" 2>/dev/null; [ -z \"$2\" ] || rm -rf \"$2\"";
     Command::new("sh")
@@ -227,10 +227,10 @@ fn guard(id: u32, scratch: Option<&Path>) -> Child {
         .expect("a shell starts")
 }
 
-/// Runs a command to its end and gives what it wrote, both outputs together.
+/// Runs a command to completion and returns its combined stdout and stderr.
 ///
 /// # Panics
-/// When it fails, or is not done at the deadline.
+/// If it fails or times out.
 #[track_caller]
 pub fn run(command: &mut Command, deadline: Duration) -> String {
     let (status, said) = Process::start(command, None).finish(deadline);
@@ -238,41 +238,41 @@ pub fn run(command: &mut Command, deadline: Duration) -> String {
     said
 }
 
-/// The folder of the build that this test belongs to, such as `target/debug`.
+/// Returns the build directory of this test, such as `target/debug`.
 ///
 /// # Panics
-/// When the tests are not where cargo puts them.
+/// If the test binary is not in cargo's directory layout.
 pub fn build_folder() -> PathBuf {
     let own = std::env::current_exe().expect("this program has a path");
     let folder = own.parent().expect("target/<profile>");
-    // tests are in `deps`, other programs beside what they start
+    // Test binaries are in `deps`, other binaries directly in the build directory.
     let folder = if folder.ends_with("deps") { folder.parent().expect("target/<profile>") } else { folder };
     folder.to_path_buf()
 }
 
-/// The folder for what is kept between runs, `target/tmp/muster`.
+/// Returns `target/tmp/muster`, which persists between runs.
 ///
 /// # Panics
-/// When it cannot be created.
+/// If it cannot be created.
 pub fn kept_folder() -> PathBuf {
     let folder = build_folder().parent().expect("target/<profile>").join("tmp").join("muster");
     std::fs::create_dir_all(&folder).expect("target is writable");
     folder
 }
 
-/// Waits until a log holds a line with this start.
+/// Waits for a log line that begins with `start`.
 ///
 /// # Panics
-/// When it does not before the deadline.
+/// On timeout.
 #[track_caller]
 pub fn line_of(log: &Log, start: &str, deadline: Duration) -> String {
     eventually(deadline, || log.line(start).ok_or_else(|| format!("no {start:?} in: {}", log.text())))
 }
 
-/// Whether the path appears in time.
+/// Waits until `path` exists.
 ///
 /// # Panics
-/// When it does not.
+/// On timeout.
 #[track_caller]
 pub fn wait_for_file(path: &Path, deadline: Duration) {
     eventually(deadline, || hold(path.exists(), || format!("no {}", path.display())));
@@ -282,7 +282,7 @@ pub fn wait_for_file(path: &Path, deadline: Duration) {
 mod tests {
     use super::*;
 
-    /// What a process that is started with this setting tells those that it starts.
+    /// Returns the allow-list that a grandchild process inherits.
     fn told(own: Option<&str>) -> String {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("sh -c 'echo \"${TARGETS}\"'")]);
@@ -300,8 +300,8 @@ mod tests {
         }
     }
 
-    /// Nodes are started by this crate and by the benchmarks, which both keep them to the loopback. Whoever starts one in
-    /// another way has to come here first.
+    /// This crate and the benchmarks both restrict their nodes to loopback. Any new way of starting a node
+    /// must be added here.
     #[test]
     fn nodes_are_started_where_they_are_kept_to_the_loopback() {
         let mut starters = Vec::new();
@@ -325,9 +325,9 @@ mod tests {
             }
         }
         starters.sort();
-        // `ship.rs` starts a registry of plugins.
+        // `distribution.rs` starts a plugin registry.
         let known =
-            ["bench/src/node.rs", "src/node.rs", "tests/cli/ship.rs", "tests/cluster/plugin_restarts.rs"];
+            ["bench/src/node.rs", "src/node.rs", "tests/cli/distribution.rs", "tests/cluster/plugin_restarts.rs"];
         assert_eq!(starters, known.map(|name| (name.to_owned(), true)));
     }
 }

@@ -1,4 +1,4 @@
-//! A way to a node that can be cut or go silent: a TCP proxy in front of some of its ports.
+//! A fault-injecting TCP proxy in front of a node's ports.
 
 use crate::ports::free_port;
 use crate::wait::pause;
@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// What clients use: HTTP, and gRPC at a distance that is fixed in all SDKs.
+/// Port offsets for clients: HTTP, and gRPC at the offset that all SDKs hard-code.
 const CLIENT_OFFSETS: &[u16] = &[0, 1_000];
-/// What other members use.
+/// Port offset for other members.
 const MEMBER_OFFSETS: &[u16] = &[1_001];
 
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ struct State {
     silent: AtomicBool,
     lingers: AtomicBool,
     ended: AtomicBool,
-    /// bytes a second of each connection and direction; 0 for any
+    /// bytes per second per connection and direction; 0 is unlimited
     rate: AtomicU64,
     open: Mutex<Vec<TcpStream>>,
 }
@@ -34,18 +34,18 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Starts one in front of the node whose HTTP port this is.
+    /// Starts a proxy for the client ports of the node with HTTP port `node`.
     ///
     /// # Panics
-    /// When no ports are free.
+    /// If no ports are free.
     pub fn before(node: u16) -> Self {
         Self::on(node, CLIENT_OFFSETS)
     }
 
-    /// Starts one in front of the port that other members use.
+    /// Starts a proxy for the node's member port.
     ///
     /// # Panics
-    /// When no ports are free.
+    /// If no ports are free.
     pub fn before_member(node: u16) -> Self {
         Self::on(node, MEMBER_OFFSETS)
     }
@@ -67,30 +67,29 @@ impl Proxy {
         self.port
     }
 
-    /// Ends every connection, and every new one at once, until [`Proxy::mend`]. Gives how many ends of connections that were.
+    /// Closes all connections, and new ones immediately, until [`Proxy::heal`]. Returns the number of sockets
+    /// closed.
     pub fn cut(&self) -> usize {
         self.state.closed.store(true, Ordering::SeqCst);
         self.state.end_all()
     }
 
-    /// Passes nothing on any more and ends nothing, as a network does that loses every packet, until
-    /// [`Proxy::mend`]. Even the end of a connection is not passed on.
+    /// Stops forwarding data and closes until [`Proxy::heal`], like a network that drops every packet.
     pub fn silence(&self) {
         self.state.silent.store(true, Ordering::SeqCst);
     }
 
-    /// Passes only so many bytes a second on, in each direction of each connection, as a slow line does; none passes
-    /// all on.
+    /// Limits each connection to `bytes` per second in each direction. `None` removes the limit.
     pub fn throttle(&self, bytes: Option<u64>) {
         self.state.rate.store(bytes.unwrap_or(0), Ordering::SeqCst);
     }
 
-    /// Keeps passing data on, but not the end of a connection, until [`Proxy::mend`].
+    /// Forwards data but not connection closes, until [`Proxy::heal`].
     pub fn linger(&self) {
         self.state.lingers.store(true, Ordering::SeqCst);
     }
 
-    /// Lets connections, and what was held back, through again.
+    /// Accepts connections again and forwards any stalled data.
     pub fn mend(&self) {
         self.state.lingers.store(false, Ordering::SeqCst);
         self.state.silent.store(false, Ordering::SeqCst);
@@ -104,7 +103,7 @@ impl Drop for Proxy {
         self.mend();
         self.cut();
         for offset in self.offsets {
-            // wakes the listener, which sees the end
+            // Wake the accept loop so that it exits.
             let _ = TcpStream::connect(("127.0.0.1", self.port + offset));
         }
     }
@@ -117,13 +116,13 @@ impl State {
         ended.count()
     }
 
-    /// Keeps a connection to cut it later; false when it is to be ended at once.
+    /// Tracks a connection for a later cut. Returns `false` if it must be closed now.
     fn keep(&self, streams: [&TcpStream; 2]) -> bool {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         for stream in streams {
             open.extend(stream.try_clone());
         }
-        // under the lock, so that a cut that comes now ends these too
+        // Checked under the lock, so that a concurrent cut also closes these.
         !self.closed.load(Ordering::SeqCst)
     }
 }
@@ -161,11 +160,11 @@ fn copy(mut from: TcpStream, mut to: TcpStream, state: &State) {
             pause(Duration::from_secs_f64(n as f64 / rate as f64));
         }
     }
-    // What an end sent before it died is still on its way in the other direction.
+    // Data that a peer sent before it died may still be in flight in the other direction.
     while state.lingers.load(Ordering::SeqCst) {
         pause(Duration::from_millis(10));
     }
-    // half-closed connections are of no use to the protocols here
+    // The protocols here do not use half-closed connections.
     let _ = from.shutdown(Shutdown::Both);
     let _ = to.shutdown(Shutdown::Both);
 }
@@ -195,7 +194,7 @@ mod tests {
         };
         let mut first = TcpStream::connect(("127.0.0.1", proxy.port())).expect("listens");
         assert!(says(&mut first), "passes");
-        // its other end may be gone already when its turn comes
+        // The second socket may already be closed when it is reached.
         assert!(proxy.cut() > 0, "one connection");
         assert!(!says(&mut first), "cut");
         let mut second = TcpStream::connect(("127.0.0.1", proxy.port())).expect("listens");

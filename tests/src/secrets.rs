@@ -1,21 +1,22 @@
-//! Every secret that tests make up has a mark, which is looked for in all that a node writes or answers, in every test.
+//! Secret leak detection. Every test secret contains a marker, and all node output and responses are scanned
+//! for it.
 
 use std::io::Write;
 
-/// The mark.
+/// Substring of every test secret.
 pub const MARKER: &str = "Marked-Secret";
 
-/// The surroundings of the first secret in a text.
+/// Returns the text around the first secret, if any.
 pub fn shown(text: &str) -> Option<String> {
     let at = text.find(MARKER)?;
     let before: Vec<char> = text[..at].chars().rev().take(200).collect();
     Some(before.into_iter().rev().chain(text[at..].chars().take(100)).collect())
 }
 
-/// Ends the whole run when a line of a node holds a secret: the node may belong to no single test.
+/// Aborts the test run if a node's output contains a secret, since the node may be shared by many tests.
 pub(crate) fn watch(line: &str) {
     if let Some(shown) = shown(line) {
-        // Past the capture of outputs, which is lost with the process.
+        // Bypass libtest's output capture, which is lost on exit.
         let _ = writeln!(std::io::stderr(), "\nmuster has written a secret: {shown}");
         std::process::exit(101);
     }

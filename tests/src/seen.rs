@@ -1,13 +1,13 @@
-//! What the nodes of a cluster show, and waiting until it is as it should be.
+//! Queries for the state of cluster nodes, and helpers that wait for an expected state.
 
 use crate::wait::hold;
 use crate::{Cluster, Node, eventually};
 use serde_json::Value;
 use std::time::Duration;
 
-/// For what happens within milliseconds on an idle machine.
+/// Timeout for events that take milliseconds on an idle machine.
 pub const SOON: Duration = Duration::from_secs(20);
-/// For what takes an election, and then what follows.
+/// Timeout for events that require a leader election.
 pub const ELECTION: Duration = Duration::from_secs(40);
 
 /// The ports of a service's instances.
@@ -15,7 +15,7 @@ pub fn ports(node: &Node, service: &str) -> Vec<u64> {
     listed(node, &format!("/nacos/v1/ns/instance/list?serviceName={service}"))
 }
 
-/// The instances of a list. None are shown by a node whose durable data are not up to date, and which says so.
+/// Returns the listed instances, or none if the node reports that its durable data is out of date.
 fn shown(node: &Node, target: &str) -> Vec<Value> {
     let reply = node.get(target);
     if reply.status == 503 {
@@ -38,7 +38,7 @@ pub fn hosts(node: &Node, service: &str) -> Vec<String> {
     hosts.iter().filter_map(|host| host["ip"].as_str().map(str::to_owned)).collect()
 }
 
-/// All nodes list this one instance.
+/// Waits until all nodes list only this instance.
 #[track_caller]
 pub fn all_have(cluster: &Cluster, service: &str, ip: &str) {
     eventually(SOON, || {
@@ -47,12 +47,12 @@ pub fn all_have(cluster: &Cluster, service: &str, ip: &str) {
     });
 }
 
-/// The same, of a read that must not miss anything.
+/// Like [`ports`], with a strongly consistent read.
 pub fn ports_strong(node: &Node, service: &str) -> Vec<u64> {
     listed(node, &format!("/nacos/v1/ns/instance/list?serviceName={service}&consistency=strong"))
 }
 
-/// All nodes list exactly these ports.
+/// Waits until all nodes list exactly these ports.
 #[track_caller]
 pub fn all_list(cluster: &Cluster, service: &str, wanted: &[u64], deadline: Duration) {
     eventually(deadline, || {
@@ -65,7 +65,7 @@ fn members(node: &Node) -> Vec<Value> {
     node.get("/nacos/v1/core/cluster/nodes").value()["data"].as_array().cloned().unwrap_or_default()
 }
 
-/// The addresses of all members, as one of them lists them, in order.
+/// Returns the sorted member addresses that `node` lists.
 pub fn listed_members(node: &Node) -> Vec<String> {
     let mut all: Vec<String> =
         members(node).iter().filter_map(|member| member["address"].as_str().map(str::to_owned)).collect();
@@ -73,12 +73,12 @@ pub fn listed_members(node: &Node) -> Vec<String> {
     all
 }
 
-/// The states of all members, as one of them sees them.
+/// Returns the member states that `node` reports.
 pub fn states(node: &Node) -> Vec<String> {
     members(node).iter().filter_map(|member| member["state"].as_str().map(str::to_owned)).collect()
 }
 
-/// Every node sees every running node, and sees it up.
+/// Waits until every node reports exactly the running nodes, all `UP`.
 #[track_caller]
 pub fn all_up(cluster: &Cluster) {
     let count = cluster.all().count();
@@ -88,13 +88,13 @@ pub fn all_up(cluster: &Cluster) {
     });
 }
 
-/// `raftMetaData` of the persistent instances, as a node shows it of itself.
+/// Returns the node's own `raftMetaData` for persistent instances.
 pub fn raft(node: &Node) -> Value {
     let own = node.get("/nacos/v1/core/cluster/self").value();
     own["data"]["extendInfo"]["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"].clone()
 }
 
-/// Waits until all running nodes name the same leader and the same members; answers which node leads.
+/// Waits until all running nodes agree on the leader and the member count. Returns the leader's index.
 #[track_caller]
 pub fn leader(cluster: &Cluster, members: usize) -> usize {
     eventually(ELECTION, || {

@@ -1,5 +1,4 @@
-//! Things to health-check on loopback: a TCP listener, an HTTP server with a scripted status, and
-//! an address that swallows connections.
+//! Health check targets on loopback: a TCP listener, an HTTP server with scripted statuses, and a black hole.
 
 use crate::ports::stop_listening;
 use std::io::{BufRead, BufReader, Write};
@@ -12,7 +11,7 @@ use tokio::net::TcpSocket;
 /// A listener that can be closed and opened again on the same port.
 #[derive(Debug)]
 pub struct TcpTarget {
-    /// its port on 127.0.0.1
+    /// Its port on 127.0.0.1.
     pub port: u16,
     accepted: Arc<AtomicUsize>,
     listener: Arc<TcpListener>,
@@ -43,7 +42,7 @@ impl TcpTarget {
         Self { port, accepted, listener, worker: Some(worker) }
     }
 
-    /// How many connections came.
+    /// Returns the number of accepted connections.
     pub fn accepted(&self) -> usize {
         self.accepted.load(Ordering::SeqCst)
     }
@@ -68,19 +67,19 @@ impl Drop for TcpTarget {
     }
 }
 
-/// What an HTTP target was asked: request line and headers in order.
+/// A request that an HTTP target received.
 #[derive(Clone, Debug, Default)]
 pub struct Asked {
-    /// such as `GET /health HTTP/1.1`
+    /// Such as `GET /health HTTP/1.1`.
     pub line: String,
-    /// headers, names in lower case
+    /// Headers, names in lower case.
     pub headers: Vec<(String, String)>,
 }
 
-/// An HTTP server that answers one status and body, changeable at any time.
+/// An HTTP server whose status and body can be changed at any time.
 #[derive(Debug)]
 pub struct HttpTarget {
-    /// its port on 127.0.0.1
+    /// Its port on 127.0.0.1.
     pub port: u16,
     status: Arc<AtomicU16>,
     script: Arc<Mutex<Vec<u16>>>,
@@ -126,38 +125,38 @@ impl HttpTarget {
         target
     }
 
-    /// Answers this from now on.
+    /// Sets the default response status.
     pub fn answer(&self, status: u16) {
         self.status.store(status, Ordering::SeqCst);
     }
 
-    /// Answers these first, one a request, then the standing answer.
+    /// Responds with these statuses, one per request, before returning to the default.
     pub fn answer_first(&self, statuses: &[u16]) {
         if let Ok(mut script) = self.script.lock() {
             *script = statuses.to_vec();
         }
     }
 
-    /// Whether the script of [`HttpTarget::answer_first`] has been used up.
+    /// Returns whether all statuses from [`HttpTarget::queue_statuses`] were sent.
     pub fn script_done(&self) -> bool {
         self.script.lock().is_ok_and(|script| script.is_empty())
     }
 
-    /// Answers with this text from now on.
+    /// Sets the response body.
     pub fn say(&self, text: &str) {
         if let Ok(mut body) = self.body.lock() {
             *body = text.into();
         }
     }
 
-    /// Where redirects lead.
+    /// Sets the `Location` header.
     pub fn redirect_to(&self, location: &str) {
         if let Ok(mut place) = self.location.lock() {
             *place = location.into();
         }
     }
 
-    /// What was asked so far.
+    /// Returns the requests received so far.
     pub fn asked(&self) -> Vec<Asked> {
         self.asked.lock().map(|asked| asked.clone()).unwrap_or_default()
     }
@@ -188,21 +187,20 @@ fn answer(mut stream: TcpStream, status: u16, location: &str, body: &str) -> Opt
     Some(asked)
 }
 
-/// A port whose connections are neither accepted nor refused: its accept queue is full, so the
-/// system drops what comes. The nearest thing to a black hole that loopback has.
+/// A port that neither accepts nor refuses connections: its accept queue is full, so the OS drops new SYNs.
 #[derive(Debug)]
 pub struct BlackHole {
-    /// its port on 127.0.0.1
+    /// Its port on 127.0.0.1.
     pub port: u16,
     listener: Option<tokio::net::TcpListener>,
     runtime: tokio::runtime::Runtime,
 }
 
 impl BlackHole {
-    /// Opens the hole; checked by a connection that must time out.
+    /// Opens the port and verifies that a connection times out.
     ///
     /// # Panics
-    /// When connections still come through.
+    /// If connections still succeed.
     #[allow(clippy::disallowed_methods, reason = "the runtime is this target's own")]
     pub fn open() -> Self {
         let builder = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -229,7 +227,7 @@ impl BlackHole {
         Self { port: addr.port(), listener: Some(listener), runtime }
     }
 
-    /// Turns it into an ordinary listener: whatever comes is accepted.
+    /// Turns the port into an ordinary listener.
     pub fn lighten(&mut self) {
         if let Some(listener) = self.listener.take() {
             self.runtime.spawn(async move { while listener.accept().await.is_ok() {} });

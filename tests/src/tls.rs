@@ -8,25 +8,25 @@ use std::path::Path;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-/// Somebody who issues certificates, with the key to do so.
+/// A certificate authority and its key.
 pub type Issuer = CertifiedIssuer<'static, KeyPair>;
 
-/// Somebody who issues certificates.
+/// Creates a certificate authority.
 ///
 /// # Panics
-/// When there are no random numbers.
+/// If key generation fails.
 pub fn issuer() -> Issuer {
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // OpenSSL takes a certificate for self-signed whose issuer is called as it is itself
+    // OpenSSL treats a certificate as self-signed if its subject equals its issuer.
     params.distinguished_name.push(DnType::CommonName, "Muster tests");
     CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a certificate")
 }
 
-/// A certificate for this machine's loopback, for a server or a client.
+/// Issues a server or client certificate for loopback.
 ///
 /// # Panics
-/// When there are no random numbers.
+/// If key generation fails.
 pub fn issue(issuer: &Issuer) -> (rcgen::Certificate, KeyPair) {
     let names = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
     let key = KeyPair::generate().expect("a key");
@@ -35,18 +35,18 @@ pub fn issue(issuer: &Issuer) -> (rcgen::Certificate, KeyPair) {
     (params.signed_by(&key, issuer).expect("a certificate"), key)
 }
 
-/// Files of a server and of a client, and who issued them.
+/// Server and client certificate files, and their CA.
 pub struct Files {
     folder: TempDir,
-    /// who issued them
+    /// the CA
     pub issuer: Issuer,
 }
 
 impl Files {
-    /// Makes `server.pem`, `server.key`, `client.pem`, `client.key` and `ca.pem` in a temporary folder.
+    /// Creates `server.pem`, `server.key`, `client.pem`, `client.key` and `ca.pem` in a temporary directory.
     ///
     /// # Panics
-    /// When they cannot be written.
+    /// If they cannot be written.
     #[allow(clippy::new_without_default, reason = "it writes files")]
     pub fn new() -> Self {
         let folder = TempDir::with_prefix("muster-tls-").expect("a temporary folder");
@@ -60,25 +60,25 @@ impl Files {
         files
     }
 
-    /// Where they are.
+    /// Returns the directory of the files.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Where one of them is.
+    /// Returns the path of a file.
     pub fn path(&self, name: &str) -> String {
         self.folder.path().join(name).to_string_lossy().into_owned()
     }
 
-    /// Adds or replaces one.
+    /// Adds or replaces a file.
     ///
     /// # Panics
-    /// When it cannot be written.
+    /// If it cannot be written.
     pub fn write(&self, name: &str, text: &str) {
         std::fs::write(self.path(name), text).expect("written");
     }
 
-    /// Settings of a node that serves TLS, and plaintext beside it or not.
+    /// Returns settings for a node that serves TLS, and optionally plaintext.
     pub fn config(&self, plaintext: bool) -> Config {
         Config::new()
             .set("grpc.tls", "enabled", "true")
@@ -87,7 +87,7 @@ impl Files {
             .set("grpc.tls", "plaintext", &plaintext.to_string())
     }
 
-    /// Settings of a node that wants certificates of its clients.
+    /// Returns settings for a node that requires client certificates.
     pub fn mutual(&self) -> Config {
         self.config(false).set("grpc.tls", "mutual", "true").text(
             "grpc.tls",
@@ -96,10 +96,10 @@ impl Files {
         )
     }
 
-    /// A client that trusts this server, with a certificate of its own or without.
+    /// Returns a client configuration that trusts the CA, with an optional client certificate.
     ///
     /// # Panics
-    /// When the certificate and its key do not fit.
+    /// If the certificate and key do not match.
     pub fn client(&self, own: Option<(rcgen::Certificate, KeyPair)>, alpn: &[&[u8]]) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).expect("a root");

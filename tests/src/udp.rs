@@ -10,17 +10,17 @@ use std::time::Duration;
 /// One pushed datagram.
 #[derive(Clone, Debug)]
 pub struct Packet {
-    /// as received
+    /// As received.
     pub raw: Vec<u8>,
-    /// length of the JSON text
+    /// Length of the JSON text.
     pub length: usize,
-    /// whether it was compressed
+    /// Whether it was compressed.
     pub gzip: bool,
-    /// the packet
+    /// The packet.
     pub json: Value,
-    /// its `data`, which is JSON in a string
+    /// Its `data`, which is JSON in a string.
     pub data: Value,
-    /// where it came from, and acknowledgements go to
+    /// sender, to which acknowledgements go
     pub from: SocketAddr,
 }
 
@@ -58,7 +58,7 @@ pub fn hosts(info: &Value) -> Vec<String> {
     hosts
 }
 
-/// A socket that pushes are sent to.
+/// A socket that receives pushes.
 #[derive(Debug)]
 pub struct Subscriber {
     socket: UdpSocket,
@@ -76,12 +76,12 @@ impl Subscriber {
         Self { socket: UdpSocket::bind("127.0.0.1:0").expect("a free port") }
     }
 
-    /// The port to name in `udpPort`.
+    /// Returns the port to pass as `udpPort`.
     pub fn port(&self) -> u16 {
         self.socket.local_addr().expect("bound").port()
     }
 
-    /// Waits for the next packet; nothing is acknowledged.
+    /// Waits for the next packet without acknowledging it.
     pub fn receive(&self, deadline: Duration) -> Option<Packet> {
         let clock = Clock::start();
         let mut buffer = vec![0; 65536];
@@ -113,7 +113,7 @@ impl Subscriber {
         unreachable!("asserted above")
     }
 
-    /// Receives and acknowledges until nothing comes for this long; gives how many came.
+    /// Receives and acknowledges packets until none arrives for `quiet`. Returns their number.
     pub fn drain(&self, quiet: Duration) -> usize {
         let mut count = 0;
         while let Some(packet) = self.receive(quiet) {
@@ -133,7 +133,7 @@ impl Subscriber {
         self.reply(packet, &format!(r#"{{"type":"push-ack","lastRefTime":{},"data":""}}"#, packet.key()));
     }
 
-    /// Sends any text to where the packet came from.
+    /// Sends `text` to the packet's sender.
     pub fn reply(&self, packet: &Packet, text: &str) {
         self.socket.send_to(text.as_bytes(), packet.from).expect("acknowledgement sent");
     }

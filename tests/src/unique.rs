@@ -1,4 +1,4 @@
-//! Names and addresses that no other test of the process uses: the tests of one area share a node.
+//! Names and addresses that are unique within the process, for tests that share a node.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -8,14 +8,15 @@ fn next() -> u32 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// A service name, group or namespace of its own, starting with `stem`.
+/// Returns a unique service, group or namespace name that starts with `prefix`.
 pub fn name(stem: &str) -> String {
     format!("{stem}-{}", next())
 }
 
-/// A loopback address of its own. Clients of the HTTP API are told apart by ip and port, so tests
-/// that share addresses would renew each other's clients. Loopback, because persistent instances
-/// are really dialled by the node's health checks. Later addresses sort after earlier ones as text.
+/// Returns a unique loopback address. Later addresses sort after earlier ones as text.
+///
+/// HTTP clients are identified by IP and port, so tests that shared an address would renew each other's
+/// clients. It is on loopback because the node really probes persistent instances.
 pub fn addr() -> String {
     let n = next();
     let part = |n: u32| 100 + n % 150;

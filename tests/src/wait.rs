@@ -1,5 +1,5 @@
-//! Waiting with a deadline. Nothing in the tests sleeps for luck: they poll until a closure is
-//! satisfied, or watch a closure for a stated time.
+//! Polling with a deadline. Tests do not sleep and hope: they poll until a condition holds, or check that it
+//! holds for a stated time.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -12,12 +12,12 @@ fn poll_interval(clock: &Clock) -> Duration {
     (clock.elapsed() / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 
-/// A stop watch.
+/// Measures real elapsed time.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock(Instant);
 
 impl Clock {
-    /// Starts the watch.
+    /// Starts the stopwatch.
     #[allow(clippy::disallowed_methods, reason = "tests measure a real node in real time")]
     pub fn start() -> Self {
         Self(Instant::now())
@@ -28,8 +28,8 @@ impl Clock {
         self.0.elapsed()
     }
 
-    /// Waits until this much time has passed since the start. For statements that say when
-    /// something happens: the wait is part of what is stated, not a guess at how long work takes.
+    /// Sleeps until `offset` after the start. Use it where the specification states a time, not to guess how
+    /// long work takes.
     pub fn until(&self, mark: Duration) {
         pause(mark.saturating_sub(self.elapsed()));
     }
@@ -41,10 +41,10 @@ pub fn pause(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// Polls until the closure gives a value.
+/// Polls until the closure returns `Ok`.
 ///
 /// # Panics
-/// When it has not done so before the deadline; the message carries the closure's last complaint.
+/// On timeout, with the closure's last error.
 #[track_caller]
 pub fn eventually<T>(deadline: Duration, mut look: impl FnMut() -> Result<T, String>) -> T {
     let clock = Clock::start();
@@ -59,10 +59,10 @@ pub fn eventually<T>(deadline: Duration, mut look: impl FnMut() -> Result<T, Str
     }
 }
 
-/// Polls for the whole time and fails as soon as the closure objects.
+/// Polls for the whole of `time` and fails on the first error.
 ///
 /// # Panics
-/// When the closure returns an error.
+/// If the closure returns an error.
 #[track_caller]
 pub fn never(time: Duration, mut look: impl FnMut() -> Result<(), String>) {
     let clock = Clock::start();
@@ -91,10 +91,10 @@ pub fn assert_timer(elapsed: Duration, nominal: RangeInclusive<f64>) {
     assert!((earliest..=latest).contains(&elapsed), "after {elapsed:?}, not within {nominal:?} s");
 }
 
-/// `Ok` when the condition holds, else the message: what closures for [`eventually`] return.
+/// Returns `Ok` if `condition` holds. For use in closures passed to [`eventually`].
 ///
 /// # Errors
-/// The message, when the condition does not hold.
+/// Returns the message otherwise.
 pub fn hold(condition: bool, message: impl FnOnce() -> String) -> Result<(), String> {
     if condition { Ok(()) } else { Err(message()) }
 }

@@ -1,5 +1,5 @@
-//! Dubbo 3 with Muster as registry, configuration centre and metadata centre. The applications are in `clients/dubbo`;
-//! nothing in them knows of Muster.
+//! Dubbo 3 with Muster as registry, configuration centre and metadata centre. The applications in
+//! `clients/dubbo` contain nothing specific to Muster.
 
 use muster_tests::login::{self, Somebody};
 use muster_tests::ports::free_port;
@@ -12,26 +12,26 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
-/// From the start of an application to its first answer, on a machine that is busy with others; 8 s when idle.
+/// From application start to its first response on a busy machine; 8 s when idle.
 const START: Duration = Duration::from_secs(180);
 
-/// From a change in the node to the consumer that does as it was told; a second when idle.
+/// From a change in the node until the consumer acts on it; a second when idle.
 const HEARD: Duration = Duration::from_secs(20);
 
 /// From the restart of the node until all have registered again; about 3 s when idle.
 const SOON_BACK: Duration = Duration::from_secs(60);
 
-/// What Dubbo uses a node for.
+/// The roles in which Dubbo uses a node.
 const CENTRES: [&str; 3] = ["registry", "config-center", "metadata-report"];
 
-/// How providers register. Left to themselves they do both, and a consumer takes what it sees first.
+/// Registration modes. By default providers use both, and a consumer picks whichever it sees first.
 const BY_APPLICATION: &str = "application.register-mode=instance";
 const BY_INTERFACE: &str = "application.register-mode=interface";
 
-/// What providers offer.
+/// The interface that providers export.
 const INTERFACE: &str = "muster.Greeting";
 
-/// Starts one of the applications, which has the node's address and these settings.
+/// Starts an application with the node's address and these settings.
 #[track_caller]
 fn start(node: &Node, class: &str, name: &str, settings: &[String]) -> Process {
     let built = build_folder().parent().expect("target/<profile>").join("clients/dubbo");
@@ -40,22 +40,22 @@ fn start(node: &Node, class: &str, name: &str, settings: &[String]) -> Process {
     let mut command = Command::new("java");
     command
         .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
-        // what they remember goes with the node: an earlier run must not answer for it
+        // Keep caches in the node's directory, so that an earlier run cannot affect this one.
         .arg(format!("-Duser.home={}", node.folder().join(name).display()))
         .arg(format!("-Ddubbo.application.name={name}"))
         .args(CENTRES.map(|centre| format!("-Ddubbo.{centre}.address=nacos://{}", node.addr)))
-        // Dubbo refuses to be told that its host is 127.0.0.1, but takes that where there is nothing else
+        // Dubbo rejects 127.0.0.1 as a configured host, but falls back to it if there is no other.
         .args(["-Ddubbo.network.interface.ignored=.*", "-Djdk.net.hosts.file=/dev/null"])
         .args([
             "-Ddubbo.application.qos-enable=false",
             "-Ddubbo.application.metadata-type=remote",
-            // the consumer starts with its provider, or before it
+            // The consumer may start before its provider.
             "-Ddubbo.consumer.check=false",
-            // each provider gets its turn from the first call on
+            // Distribute calls evenly from the start.
             "-Ddubbo.consumer.loadbalance=roundrobin",
             "-Ddubbo.provider.warmup=0",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-            // it looks for another host all the time, and says so each time
+            // It keeps looking for another host address and logs every attempt.
             "-Dorg.slf4j.simpleLogger.log.org.apache.dubbo.common.utils.NetUtils=off",
         ])
         .args(settings.iter().map(|setting| format!("-Ddubbo.{setting}")))
@@ -65,12 +65,12 @@ fn start(node: &Node, class: &str, name: &str, settings: &[String]) -> Process {
     Process::start(&mut command, None)
 }
 
-/// The settings of a provider that listens there and registers in this mode.
+/// Returns the settings of a provider with this port and registration mode.
 fn at(port: u16, mode: &str) -> [String; 2] {
     [format!("protocol.port={port}"), mode.to_owned()]
 }
 
-/// The consumer, and where it takes requests to call.
+/// Starts the consumer and returns it with a client for its HTTP endpoint.
 #[track_caller]
 fn start_consumer(node: &Node, settings: &[String]) -> (Process, Http) {
     let mut process = start(node, "muster.Consumer", "caller", settings);
@@ -82,12 +82,12 @@ fn start_consumer(node: &Node, settings: &[String]) -> (Process, Http) {
     (process, Http { addr: ([127, 0, 0, 1], port).into() })
 }
 
-/// What a call comes to.
+/// Makes the consumer call a provider.
 fn call(consumer: &Http) -> Result<Reply, String> {
     consumer.try_send(&Request::new("GET", "/call")).map_err(|error| error.to_string())
 }
 
-/// Waits until calls are answered by all these providers and by nobody else.
+/// Waits until calls are served by exactly these providers.
 #[track_caller]
 fn wait_answered(consumer: &Http, deadline: Duration, ports: &[u16]) {
     let wanted: BTreeSet<_> = ports.iter().map(|port| format!("hello from {port}")).collect();
@@ -102,7 +102,7 @@ fn wait_answered(consumer: &Http, deadline: Duration, ports: &[u16]) {
     });
 }
 
-/// Waits until a call fails because there is nobody to ask.
+/// Waits until a call fails for lack of a provider.
 #[track_caller]
 fn wait_refused(consumer: &Http) {
     eventually(HEARD, || {
@@ -138,8 +138,8 @@ fn only(list: &Reply) -> Value {
     list["hosts"][0].clone()
 }
 
-/// Two applications offer the same interface. The consumer knows neither: each adds its name to the mapping of the interface,
-/// by compare-and-set (E200, E203), of which the consumer hears.
+/// Two applications export the same interface, and the consumer knows neither. Each adds its name to the
+/// interface's mapping by compare-and-set (E200, E203), and the consumer is notified.
 #[test]
 fn e200_e203_a_consumer_follows_providers_that_come_and_go_and_a_node_that_restarts() {
     let mut node = Node::start();
@@ -149,7 +149,7 @@ fn e200_e203_a_consumer_follows_providers_that_come_and_go_and_a_node_that_resta
     wait_answered(&consumer, START, &[first]);
     node.get(target(INTERFACE, "mapping")).is(200, "greeting");
 
-    // without a node they go on, and afterwards register and subscribe again by themselves
+    // Calls continue while the node is down. Afterwards the applications register and subscribe again.
     node.stop();
     wait_answered(&consumer, HEARD, &[first]);
     node.start_again();
@@ -167,13 +167,13 @@ fn e200_e203_a_consumer_follows_providers_that_come_and_go_and_a_node_that_resta
     greeting.terminate();
     wait_refused(&consumer);
 
-    // as Dubbo 2 registers: by interface, without an application
+    // Dubbo 2 style: registered by interface, without an application.
     let _elder = start(&node, "muster.Provider", "elder", &at(third, BY_INTERFACE));
     wait_answered(&consumer, START, &[third]);
     assert_eq!(only(&node.get(instances(&format!("providers:{INTERFACE}::"))))["port"], third);
 }
 
-/// What all applications are told, what one of them is told, and rules that change what a running one does. They log in.
+/// Covers global and per-application configuration and dynamic rules, with authentication.
 #[test]
 fn e198_e199_e201_e202_applications_are_configured_and_describe_themselves() {
     let node = login::closed(Config::new());
@@ -201,7 +201,7 @@ fn e198_e199_e201_e202_applications_are_configured_and_describe_themselves() {
     let described = admin.send("GET", &target("greeting", revision)).json();
     assert_eq!(described["services"][format!("{INTERFACE}:tri")]["port"], port, "{described}");
     let definition = target(&format!("{INTERFACE}:::provider:greeting"), "dubbo");
-    // which it writes when it has the time
+    // The definition is published asynchronously.
     eventually(HEARD, || {
         let defined = admin.send("GET", &definition);
         hold(defined.status == 200 && defined.value()["methods"][0]["name"] == "hello", || {

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 const JAVA_DEADLINE: Duration = Duration::from_secs(300);
 const EDITED_CONTENTS: usize = 4_000;
 const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
-/// What an edit inserts.
+/// Fragments that random edits insert.
 const PIECES: &[&str] = &[
     "", "", "", "\n", "\n  ", "\r\n", " ", "\t", ": ", ":", "- ", "? ", "a", "é", "\"", "'", "[", "]", "{",
     "}", ",", "#", "|", ">", "&a ", "*a", "!!str ", "---\n", "\\", "\\u", "%", "@", "${a}", "<", "&", ";",

@@ -1,5 +1,5 @@
-//! The real node is killed at random moments while clients write persistent instances, and
-//! stopped in order under load: nothing acknowledged is lost, nothing accepted goes unanswered.
+//! Crash and shutdown tests under write load: no acknowledged write is lost, and every accepted request gets
+//! a response.
 
 use muster_tests::wait::{now_ms, pause};
 use muster_tests::{Clock, Http, Node, Request};
@@ -13,8 +13,7 @@ use std::time::Duration;
 const ROUNDS: u64 = 25;
 const WRITERS: usize = 4;
 
-/// What a writer knows of one instance after its last request: there with a weight, gone, or one
-/// of two because the node died before it answered.
+/// Expected state of an instance after the last request. It is ambiguous if the node died before responding.
 #[derive(Clone, Debug, PartialEq)]
 enum Known {
     There(u64),
@@ -32,7 +31,7 @@ impl Known {
     }
 }
 
-/// Cheap random numbers with a seed that a failing run prints.
+/// A cheap PRNG whose seed a failing run prints.
 struct Dice(u64);
 
 impl Dice {
@@ -45,8 +44,7 @@ impl Dice {
     }
 }
 
-/// One request of a writer: registers or deletes one of its instances. `None` when the node did
-/// not answer.
+/// Registers an instance, or deletes it if `weight` is `None`. Returns `None` if the node did not respond.
 fn write(http: &Http, port: u16, weight: Option<u64>) -> Option<()> {
     let key = format!("serviceName=db&ip=127.0.0.1&port={port}&ephemeral=false");
     let request = match weight {
@@ -60,11 +58,11 @@ fn write(http: &Http, port: u16, weight: Option<u64>) -> Option<()> {
     Some(())
 }
 
-/// Writes until the node is gone; gives how many writes were acknowledged.
+/// Writes until the node dies and returns the number of acknowledged writes.
 fn write_until_dead(http: Http, known: &Mutex<BTreeMap<u16, Known>>, writer: usize, seed: u64) -> usize {
     let mut dice = Dice(seed | 1);
     for count in 0..100_000 {
-        // each writer has ports of its own, so it alone knows what they must be
+        // Each writer has its own ports, so it alone determines their state.
         let port =
             10_000 + u16::try_from(writer * 100 + usize::try_from(dice.throw(20)).unwrap_or(0)).unwrap_or(0);
         let weight = (dice.throw(4) > 0).then(|| 1 + dice.throw(9999));
@@ -80,7 +78,7 @@ fn write_until_dead(http: Http, known: &Mutex<BTreeMap<u16, Known>>, writer: usi
     unreachable!("nobody killed the node")
 }
 
-/// Every instance of the service: port to weight.
+/// Returns the weight of every instance by port.
 fn read(node: &Node) -> BTreeMap<u16, u64> {
     let reply = node.get("/nacos/v3/admin/ns/instance/list?serviceName=db");
     let all = if reply.status == 404 { Value::Array(Vec::new()) } else { reply.data() };
@@ -96,7 +94,7 @@ fn assert_nothing_lost(known: &mut BTreeMap<u16, Known>, seen: &BTreeMap<u16, u6
     for (port, known) in known.iter_mut() {
         let now = seen.get(port).copied();
         assert!(known.allows(now), "{when}: port {port} is {now:?}, but {known:?} was acknowledged");
-        // what was open is settled now
+        // Resolve ambiguous states.
         *known = now.map_or(Known::Gone, Known::There);
     }
     for port in seen.keys() {
@@ -109,7 +107,7 @@ fn n346_kill_9_loses_no_acknowledged_write() {
     let seed = now_ms();
     let mut dice = Dice(seed | 1);
     let mut node = Node::start();
-    // nothing listens on the ports: their health is of no interest here
+    // Nothing listens on the ports, so disable health checks.
     node.post("/nacos/v1/ns/service?serviceName=db").ok();
     let checker = muster_tests::encode(r#"{"type":"NONE"}"#);
     let query = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
@@ -140,7 +138,7 @@ fn n346_kill_9_loses_no_acknowledged_write() {
     println!("{total} acknowledged writes in {ROUNDS} rounds, none lost (seed {seed})");
 }
 
-/// SIGTERM under load: a connection may be refused, but a request that was accepted is answered.
+/// After SIGTERM a connection may be refused, but an accepted request gets a response.
 #[test]
 fn a_drain_answers_every_accepted_request() {
     let mut node = Node::start();
@@ -162,7 +160,7 @@ fn a_drain_answers_every_accepted_request() {
                     let request = Request::new("POST", format!("/nacos/v1/ns/instance?{query}"));
                     match http.try_send(&request) {
                         Ok(reply) => {
-                            // the only other answer of a draining node is to say so
+                            // A draining node may respond with 503.
                             assert!(reply.status == 200 || reply.status == 503, "{reply:?}");
                             if reply.status == 200 {
                                 answered.fetch_add(1, Ordering::SeqCst);
@@ -170,7 +168,7 @@ fn a_drain_answers_every_accepted_request() {
                             }
                         }
                         Err(error) => {
-                            // never accepted: refused, or reset before a byte was read
+                            // Never accepted: refused, or reset before a byte was read.
                             let kind = error.kind();
                             assert!(
                                 matches!(kind, ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset),
@@ -201,7 +199,7 @@ fn a_drain_answers_every_accepted_request() {
     }
 }
 
-/// An idle node leaves at once, and open keep-alive connections do not hold it.
+/// Open keep-alive connections do not delay shutdown.
 #[test]
 fn an_idle_node_leaves_within_a_second_of_sigterm() {
     let mut node = Node::start();

@@ -40,13 +40,13 @@ fn node() -> &'static Node {
     })
 }
 
-/// The server that tests share which only look at it.
+/// Returns the server shared by tests that do not modify it.
 fn shared() -> &'static Maria {
     static SERVER: OnceLock<Maria> = OnceLock::new();
     SERVER.get_or_init(|| server(1, &[]))
 }
 
-/// A persistent service whose instances are checked like this.
+/// Creates a persistent service with this checker.
 fn service(name: &str, checker: &Value) {
     node().post(format!("/nacos/v1/ns/service?serviceName={name}")).ok();
     let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
@@ -59,7 +59,7 @@ fn register(service: &str, port: u16, healthy: bool) {
     node().post(format!("/nacos/v1/ns/instance?{query}")).ok();
 }
 
-/// The real health of an instance.
+/// Returns the actual health of an instance.
 fn healthy(service: &str, port: u16) -> bool {
     let list = node().get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
     let one = list.as_array().and_then(|a| a.iter().find(|h| h["port"] == port)).cloned();
@@ -79,7 +79,7 @@ fn stays(service: &str, port: u16, wanted: bool, time: Duration) {
     });
 }
 
-/// What the last check of an instance found: `outcome`, `code`, `facts`.
+/// Returns the last probe result of an instance: `outcome`, `code`, `facts`.
 fn last(service: &str, port: u16) -> Value {
     let query = format!("serviceName={service}&ip=127.0.0.1&port={port}");
     node().get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone()
@@ -93,12 +93,12 @@ fn wait_role(service: &str, port: u16, role: &str) {
     });
 }
 
-/// How many logins of the probe a server has refused.
+/// Returns the number of logins that the server has denied.
 fn refused(server: &Maria) -> u64 {
     counter(server, "Access_denied_errors")
 }
 
-/// One of a server's own counters.
+/// Returns a global status counter.
 fn counter(server: &Maria, name: &str) -> u64 {
     let text = server.value(&format!("show global status like '{name}'"));
     text.split_whitespace().last().and_then(|n| n.parse().ok()).unwrap_or_default()
@@ -158,12 +158,12 @@ fn a_wrong_password_is_inconclusive() {
     }
     stays("locked-well", server.port, true, secs(6));
     stays("locked-ill", server.port, false, secs(1));
-    // the right password, stored later, is used from the next check on
+    // A corrected password takes effect with the next probe.
     service_update("locked-ill", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
     wait("locked-ill", server.port, true, secs(25));
 }
 
-/// `max_password_errors` blocks the account, which then is an error of another number, also for the right password.
+/// `max_password_errors` blocks the account. The error number then differs, even for the correct password.
 #[test]
 fn an_account_that_wrong_passwords_have_blocked_is_inconclusive() {
     let server = server(32, &["--max-password-errors=2"]);
@@ -229,7 +229,7 @@ fn a_check_logs_in_over_tls_only_when_it_has_to() {
     assert!(counter(&server, "Ssl_finished_accepts") > 0, "it was not encrypted");
 }
 
-/// A check asks on the connection of the one before it; whoever takes that away makes it log in again, and no more.
+/// Probes reuse one connection. Killing it causes a new login and no failure.
 fn keeps_its_session(server: &Maria) {
     let mut node = Node::with(Config::new().text("secrets", "probe", PASSWORD).set(
         "plugins.grants.MYSQL",
@@ -280,8 +280,8 @@ fn n295_nacos_statement_gives_nacos_verdict() {
     wait("nacos-db", server.port, true, secs(25));
 }
 
-/// Where Nacos's statement is used, Nacos's verdict of a bad login holds, too: unhealthy at once.
-/// Muster's own master check calls it inconclusive (`a_wrong_password_is_inconclusive`).
+/// With the Nacos statement, a failed login is immediately unhealthy, as in Nacos. Muster's own primary check
+/// reports it as inconclusive (`a_wrong_password_is_inconclusive`).
 #[test]
 fn n296_a_bad_login_with_nacos_statement_is_unhealthy_at_once() {
     let name = "refused-db";
@@ -313,7 +313,7 @@ fn n297_the_instance_port_is_used_whatever_the_check_port() {
     wait(name, shared().port, true, secs(25));
 }
 
-/// A password may also be a handle of the node's settings: then not even the stored settings hold it.
+/// The password may refer to a secret in the node's settings, so that the stored checker does not contain it.
 #[test]
 fn a_password_can_be_a_handle() {
     service("handle-db", &json!({"type": "MYSQL", "user": "probe", "pwd": "secret:probe"}));
@@ -354,11 +354,11 @@ fn the_password_is_nowhere_to_be_read() {
             assert!(!reply.body.contains(right) && !reply.body.contains(wrong), "{path}: {}", reply.body);
         }
     }
-    // the answer still says that it is a MYSQL check, of which user
+    // The response still shows the check type and user.
     let catalog = node.get("/nacos/v1/ns/catalog/service?serviceName=right-db").json();
     assert_eq!(catalog["clusters"][0]["healthChecker"]["type"], "MYSQL", "{catalog}");
     assert_eq!(catalog["clusters"][0]["healthChecker"]["user"], "probe", "{catalog}");
-    // a refused change, which quotes what it refuses
+    // A validation error quotes the rejected input.
     let checker = encode(&json!({"type": "MYSQL", "user": 7, "pwd": right, "nonsense": wrong}).to_string());
     let query = "serviceName=right-db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
     let reply = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}"));

@@ -1,7 +1,7 @@
-//! `examples/probes`: one probe in five languages, built as its README says, dropped into a real node.
+//! `examples/probes`: one probe in five languages, built as documented and loaded into a real node.
 //!
-//! Every language has to give the same verdict on the same target, down to the message. A language that cannot be
-//! built fails the run.
+//! Every language must return the same verdict and message for the same target. A language that fails to
+//! build fails the run.
 
 #[path = "probes/chaos.rs"]
 mod chaos;
@@ -22,20 +22,20 @@ use tokio::net::TcpSocket;
 
 const LANGUAGES: [&str; 5] = ["C", "GO", "JAVASCRIPT", "PYTHON", "RUST"];
 
-/// Those whose components import nothing but interfaces of Muster.
+/// Languages whose components import only Muster interfaces.
 const WITHOUT_WASI: [&str; 3] = ["C", "JAVASCRIPT", "PYTHON"];
 
-/// For installing all the tools and building all probes; a quarter of it is usual.
+/// Covers installing all tools and building all probes, which usually takes a quarter of this.
 const BUILD: Duration = Duration::from_secs(900);
 
-/// From a change of the target to its consequence, which takes two seconds on an idle machine.
+/// From a change of the target to its effect; two seconds on an idle machine.
 const SEEN: Duration = Duration::from_secs(60);
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the root of the repository")
 }
 
-/// The folder of the built components and their manifests.
+/// Builds the probes once and returns the directory of components and manifests.
 fn built() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
@@ -46,7 +46,7 @@ fn built() -> &'static Path {
     })
 }
 
-/// The node that all tests share, with all probes. One verdict is enough to turn an instance.
+/// Returns the shared node with all probes. One verdict causes a health transition.
 fn node() -> &'static Node {
     static NODE: OnceLock<Node> = OnceLock::new();
     NODE.get_or_init(|| {
@@ -62,7 +62,7 @@ fn node() -> &'static Node {
     })
 }
 
-/// A persistent service whose instances this probe checks.
+/// Creates a persistent service checked by the probe in `language`.
 #[track_caller]
 fn service(name: &str, language: &str, settings: &Value) {
     node().post(format!("/nacos/v1/ns/service?serviceName={name}")).ok();
@@ -83,20 +83,20 @@ fn register(service: &str, port: u16) {
     node().post(format!("/nacos/v1/ns/instance?{query}")).ok();
 }
 
-/// The real health of the only instance.
+/// Returns the actual health of the only instance.
 fn healthy(service: &str) -> bool {
     let list = node().get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
     assert_eq!(list.as_array().map(Vec::len), Some(1), "{list}");
     list[0]["healthy"] == true
 }
 
-/// What the last check found.
+/// Returns the last probe result.
 fn last(service: &str, port: u16) -> Value {
     let query = format!("serviceName={service}&ip=127.0.0.1&port={port}");
     node().get(format!("/nacos/v3/admin/muster/explain?{query}")).data()["probe"]["last"].clone()
 }
 
-/// What the node says of the probe in this language.
+/// Returns the plugin status of the probe in `language`.
 fn plugin(language: &str) -> Value {
     let all = node().get("/nacos/v3/admin/muster/plugins").data();
     let name = format!("LINE-{language}");
@@ -105,7 +105,7 @@ fn plugin(language: &str) -> Value {
     found.unwrap_or_default()
 }
 
-/// Whatever the targets did, no probe has trapped, run out of time by itself or returned a fault.
+/// Asserts that no probe has trapped, exceeded its own time limit or returned a fault.
 #[track_caller]
 fn no_faults() {
     for language in LANGUAGES {
@@ -114,7 +114,7 @@ fn no_faults() {
     }
 }
 
-/// One situation, and the verdict that every language has to give on it.
+/// A scenario and the verdict expected from every language.
 struct Case {
     name: &'static str,
     settings: Value,
@@ -134,7 +134,7 @@ fn verdict(outcome: &str, code: &str, message: &str) -> Value {
     json!({"outcome": outcome, "code": code, "message": message, "facts": {}})
 }
 
-/// Situations in which the target answers the connection.
+/// Returns the cases in which the target accepts the connection.
 fn cases() -> Vec<Case> {
     let defaults = || json!({});
     let mismatch = |word: &str| json!({ "mismatch": word });
@@ -183,7 +183,7 @@ fn cases() -> Vec<Case> {
     ]
 }
 
-/// Waits until the last check of the instance has found this; the time of the check is its own.
+/// Waits until the last probe result matches, ignoring its timestamp.
 #[track_caller]
 fn wait_verdict(service: &str, port: u16, wanted: &Value) {
     eventually(SEEN, || {
@@ -222,7 +222,7 @@ fn every_language_gives_the_same_verdicts() {
 #[test]
 fn every_language_tells_apart_why_there_is_no_connection() {
     let hole = BlackHole::open();
-    // bound and not listening: nobody else is given the port in between
+    // Bound but not listening, so that the port cannot be reassigned.
     let closed = TcpSocket::new_v4().expect("a socket");
     closed.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
     let closed_port = closed.local_addr().expect("bound").port();
@@ -244,7 +244,7 @@ fn every_language_tells_apart_why_there_is_no_connection() {
             hole.port,
             &verdict("failed", "line.timed-out", "no connection in time"),
         );
-        // the node ends the check while the probe waits for its target: no probe has to watch a clock for that
+        // The node times the probe out, so the plugin needs no timer of its own.
         eventually(SEEN, || {
             let last = last(&named("hung"), hung.port);
             hold(last["outcome"] == "failed" && last["code"] == "timed-out", || format!("{language}: {last}"))
@@ -281,11 +281,11 @@ fn every_language_validates_its_settings() {
         let name = format!("strict-{}", language.to_lowercase());
         service(&name, language, &json!({}));
         for (settings, complaint) in [
-            // by the probe itself
+            // Rejected by the probe.
             (json!({"expect": ""}), "must not be empty"),
             (json!({"send": "two\nlines"}), "must be one line of printable ASCII"),
             (json!({"expect": "größer"}), "must be one line of printable ASCII"),
-            // by the node, from what the probe says of its settings
+            // Rejected by the node, from the probe's settings schema.
             (json!({"mismatch": "fine"}), "failed-now"),
             (json!({"connect-timeout": 0}), "60000"),
             (json!({"exepct": "x"}), "exepct"),

@@ -1,5 +1,5 @@
-//! A Spring Cloud Alibaba pair: the consumer knows its provider by name only and finds it through
-//! Muster. The applications are in `clients/spring-cloud`; nothing in them knows of Muster.
+//! Spring Cloud Alibaba: a consumer discovers its provider by name through Muster. The applications in
+//! `clients/spring-cloud` contain nothing specific to Muster.
 
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, build_folder};
@@ -10,16 +10,16 @@ use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 use std::time::Duration;
 
-/// From the start of an application to its first request, on a machine that is busy with others.
+/// From application start to its first request on a busy machine.
 const START: Duration = Duration::from_secs(180);
 
-/// From a change in the registry to the consumer that was told of it; half a second when idle.
+/// From a registry change until the consumer is notified; half a second when idle.
 const HEARD: Duration = Duration::from_secs(20);
 
 /// From the restart of the node until both have registered again; about 3 s when idle.
 const SOON_BACK: Duration = Duration::from_secs(60);
 
-/// Starts one of the applications, as a client of the node, on a port of the system's choice.
+/// Starts an application as a client of `node`, on an OS-assigned port.
 #[track_caller]
 fn start(node: &Node, class: &str, name: &str, configurations: &str) -> Process {
     let built = build_folder().parent().expect("target/<profile>").join("clients/spring-cloud");
@@ -28,7 +28,7 @@ fn start(node: &Node, class: &str, name: &str, configurations: &str) -> Process 
     let mut command = Command::new("java");
     command
         .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
-        // logs and caches of the SDK go beside the classes, not into the home of whoever tests
+        // Keep the SDK's logs and caches out of the user's home directory.
         .arg(format!("-Duser.home={}", built.join("home").display()))
         .arg("-cp")
         .arg(format!("{}:{}/*", classes.display(), jars.display()))
@@ -55,7 +55,7 @@ fn listed(node: &Node, service: &str) -> Vec<String> {
     hosts(&list).iter().map(|host| host.trim_end_matches("=true").to_owned()).collect()
 }
 
-/// Where an application listens, when it has registered itself.
+/// Waits until the application has registered, and returns its address.
 #[track_caller]
 fn wait_registered(node: &Node, application: &mut Process, service: &str) -> SocketAddr {
     eventually(START, || {
@@ -68,7 +68,7 @@ fn wait_registered(node: &Node, application: &mut Process, service: &str) -> Soc
     })
 }
 
-/// Waits until the consumer gives exactly this answer.
+/// Waits until the consumer returns exactly this response.
 #[track_caller]
 fn wait_answer(consumer: &Http, target: &str, wanted: &str) {
     eventually(HEARD, || {
@@ -87,7 +87,7 @@ fn wait_status(consumer: &Http, target: &str, wanted: u16) {
     });
 }
 
-/// What the consumer sees of a provider that is there: its address, and its answer to a call.
+/// Waits until the consumer lists the provider and can call it.
 #[track_caller]
 fn wait_calls(consumer: &Http, provider: SocketAddr) {
     wait_answer(consumer, "/providers/greeting", &format!("[\"{provider}\"]"));
@@ -97,7 +97,7 @@ fn wait_calls(consumer: &Http, provider: SocketAddr) {
 #[test]
 fn a_consumer_finds_its_provider_through_a_restart_sees_it_go_and_finds_it_elsewhere() {
     let bind = format!("127.0.0.1:{}", free_port());
-    // longer than anybody takes: what is remembered goes by coming back only
+    // Long enough that last-known instances are only replaced by registration, never expired.
     let config = Config::new().text("http", "bind", &bind).text("naming", "restart-hold", "10m");
     let mut node = Node::with(config);
     let mut caller = start(&node, "muster.consumer.Consumer", "caller", "");
@@ -106,7 +106,7 @@ fn a_consumer_finds_its_provider_through_a_restart_sees_it_go_and_finds_it_elsew
     let first = wait_registered(&node, &mut greeting, "greeting");
     wait_calls(&consumer, first);
 
-    // both register and subscribe again by themselves, and meanwhile nobody sees a list without the provider
+    // Both register and subscribe again, and no list lacks the provider meanwhile.
     node.stop();
     node.start_again();
     eventually(SOON_BACK, || {
@@ -124,7 +124,7 @@ fn a_consumer_finds_its_provider_through_a_restart_sees_it_go_and_finds_it_elsew
     wait_answer(&consumer, "/providers/greeting", "[]");
     wait_status(&consumer, "/call/greeting", 500);
 
-    // somebody else has the port now, so the next provider gets another
+    // Occupy the port, so that the next provider gets a different one.
     let _taken = TcpListener::bind(first);
     let mut greeting = start(&node, "muster.provider.Provider", "greeting", "");
     let second = wait_registered(&node, &mut greeting, "greeting");
@@ -132,7 +132,8 @@ fn a_consumer_finds_its_provider_through_a_restart_sees_it_go_and_finds_it_elsew
     wait_calls(&consumer, second);
 }
 
-/// It starts with what is there, without what is optional, and hears of changes: also of one that comes later.
+/// The application starts without an optional configuration, and is notified of changes and of its later
+/// creation.
 #[test]
 fn e191_e194_an_application_is_configured_and_refreshed() {
     let node = Node::start();

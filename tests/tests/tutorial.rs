@@ -31,14 +31,14 @@ fn blocks() -> Vec<String> {
     blocks
 }
 
-/// The toolchain of the repository, which has the target; outside of the repository another one may be the default.
+/// Returns the repository's toolchain, which has the target. The default outside the repository may differ.
 fn toolchain() -> String {
     let text = std::fs::read_to_string(root().join("rust-toolchain.toml")).expect("rust-toolchain.toml");
     let line = text.lines().find_map(|line| line.trim().strip_prefix("channel")).expect("a channel");
     line.split('"').nth(1).expect("a quoted channel").to_owned()
 }
 
-/// A command in `folder` for someone with an empty cargo home and no network.
+/// Returns a command with an empty cargo home and no network.
 pub fn newcomer(program: &str, folder: &Path) -> Command {
     let mut command = Command::new(program);
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -55,11 +55,11 @@ pub fn newcomer(program: &str, folder: &Path) -> Command {
     command
 }
 
-/// Runs bash until its end; gives what it wrote.
+/// Runs a bash script to completion and returns its output.
 #[track_caller]
 fn bash(folder: &Path, script: &str, environment: &[(&str, String)]) -> String {
     let mut command = newcomer("bash", folder);
-    // whatever was started ends with it
+    // Kill background jobs on exit.
     let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}");
     command
         .args(["-euo", "pipefail", "-c", &script])
@@ -81,13 +81,13 @@ fn the_tutorial_works_from_an_empty_folder() {
         "ping: conforms",
         "verdict   passed",
         "dial.write",
-        "replay    the same build of ping did the same again",
-        "nothing broke, and no dead target passed",
+        "replay    the same build of ping matched the trace",
+        "no faults, and no dead target passed",
         "healthy, says your plugin",
         "unhealthy, says your plugin",
         "ping.wasm\n  package sha256:",
         "taken, it is signed by our team",
-        "is not of these files",
+        "does not match these files",
         "refused, it was changed after it was signed",
     ] {
         assert!(said.contains(line), "no {line:?} in {said}");
@@ -120,7 +120,7 @@ fn the_other_kinds_build_pass_their_tests_and_conform() {
     "#;
     let said = bash(folder.path(), script, &[]);
     for line in
-        ["own-member-lookup: conforms", "own-push-filter: conforms", r#"{"only":[1]}"#, "is there already"]
+        ["own-member-lookup: conforms", "own-push-filter: conforms", r#"{"only":[1]}"#, "already exists"]
     {
         assert!(said.contains(line), "no {line:?} in {said}");
     }

@@ -1,5 +1,5 @@
-//! What can be shown by who can read a file of the node: the command line on its machine signs its requests with one, and another
-//! one makes the first administrator. Both are for the user that the node runs as, and for nobody else.
+//! File-based credentials: the key with which the local CLI signs requests, and the bootstrap token that
+//! creates the first administrator. Only the node's OS user can read them.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -11,58 +11,56 @@ use ring::hmac;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What the command line signs with; made anew at each start.
+/// File name of the CLI signing key, which is regenerated at every start.
 pub const COMMAND_LINE: &str = "command-line.key";
-/// What makes the first administrator; there until there is one.
+/// File name of the bootstrap token. The file exists until there is an administrator.
 pub const FIRST: &str = "first-administrator.token";
-/// How the first of them begins, so that no other file is taken for it.
+/// Prefix of the CLI key, so that no other file is mistaken for it.
 const BEGINNING: &str = "muster-command-line-";
-/// How keys of machines begin.
 const OF_MACHINE: &str = "muster-key-";
-/// How long a signature counts, in milliseconds, before and after it was made.
+/// Maximum difference between a signature's timestamp and the current time, in either direction.
 const LASTS: u64 = 60_000;
 
-/// 32 random bytes as text.
+/// Returns 32 random bytes in Base64.
 pub(crate) fn drawn() -> String {
     URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
 }
 
-/// A key of a machine, and what is kept of it.
+/// Returns a new API key and the digest to store.
 pub(crate) fn new_key() -> (String, String) {
     let key = format!("{OF_MACHINE}{}", drawn());
     let digest = hex::encode(digest(&SHA256, key.as_bytes()));
     (key, digest)
 }
 
-/// What is kept of a key of a machine; none for a text that is none.
+/// Returns the digest of an API key, or `None` if `text` is not one.
 pub(crate) fn digest_of_key(text: &str) -> Option<String> {
     text.starts_with(OF_MACHINE).then(|| hex::encode(digest(&SHA256, text.as_bytes())))
 }
 
 /// Writes a file that only its owner can read.
-///
-/// # Errors
-/// Why it cannot be written.
 pub(crate) fn write(folder: &Path, name: &str, text: &str) -> io::Result<PathBuf> {
     let path = folder.join(name);
     atomic_file::write(&path, format!("{text}\n").as_bytes(), PRIVATE, Fsync::Never)?;
     Ok(path)
 }
 
-/// A new file for the command line, and the key in it.
+/// Generates the CLI signing key and writes it to its file.
 pub(crate) fn begin(folder: &Path) -> io::Result<hmac::Key> {
     let text = format!("{BEGINNING}{}", drawn());
     write(folder, COMMAND_LINE, &text)?;
     Ok(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes()))
 }
 
-/// What a request is signed with by who can read the file at `path`, which the node itself names. Only a file of that name which
-/// begins as ours do is looked at: whoever answers in place of a node learns nothing of others.
+/// Reads the CLI signing key from `path`.
+///
+/// The server supplies the path, so the file name and key prefix are checked: an impostor must not learn
+/// anything about other files.
 ///
 /// # Errors
-/// Why it cannot be read.
+/// Fails if the file is unreadable or is not a CLI key.
 pub fn key(path: &Path) -> io::Result<hmac::Key> {
-    let wrong = || io::Error::other("it is no key of a node");
+    let wrong = || io::Error::other("not a Muster CLI key file");
     if path.file_name().is_none_or(|name| name != COMMAND_LINE) {
         return Err(wrong());
     }
@@ -81,8 +79,8 @@ fn message(signed: &Signed<'_>, date: u64) -> Vec<u8> {
     message
 }
 
-/// The value of `Authorization` for a request. Whoever reads it on its way can do that one thing once more, within a minute, and
-/// nothing else.
+/// Returns the `Authorization` value for a request. An eavesdropper can replay only this request, and only
+/// for a minute.
 pub fn sign(key: &hmac::Key, signed: &Signed<'_>, date: Millis) -> String {
     let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, &message(signed, date.0)));
     format!("{SIGNED}{}.{signature}", date.0)
@@ -97,7 +95,7 @@ pub(crate) fn verify(key: &hmac::Key, text: &str, signed: &Signed<'_>, now: Mill
     })
 }
 
-/// What makes the first administrator: the same text on all members, known to who can read a file of any of them.
+/// Derives the bootstrap token, which is the same on all members.
 pub(crate) fn first(tokens: &hmac::Key) -> String {
     hex::encode(&hmac::sign(tokens, b"first administrator").as_ref()[..20])
 }

@@ -1,4 +1,4 @@
-//! Who somebody is who asks something, and what he may at this moment.
+//! Authentication of requests and audit logging.
 
 use super::known::KnownUser;
 use super::tokens::Holder;
@@ -13,33 +13,33 @@ use muster_raft::{Behalf, NotLoaded};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Who the command line is that can read the file of the node.
+/// Account name of the CLI when it signs with the node's key file.
 const COMMAND_LINE: &str = "command line";
 
 impl Access {
-    /// Whether everybody may administer who comes from anywhere.
+    /// Returns whether anonymous remote callers may administer the cluster.
     pub fn is_open(&self) -> bool {
         let own = &*self.0;
-        // A group of which nothing is known yet is about to be founded, or was by an earlier release.
-        // A member that is receiving the data of its group does not know yet whether there are administrators.
+        // A group without a policy is about to be bootstrapped, or was bootstrapped by an earlier release. A
+        // member that is still receiving the group's data cannot know yet whether there are administrators.
         let unknown = || own.store.is_founder() || own.store.check_loaded() == Err(NotLoaded::Receiving);
         let asks = own.known.policy().map_or_else(unknown, |policy| policy.login);
         !own.known.is_administrated() && (own.options.open_administration || !asks)
     }
 
-    /// Whether clients have to log in.
+    /// Returns whether clients must authenticate.
     pub fn asks_clients(&self) -> bool {
         self.0.options.clients_log_in
     }
 
-    /// Whether there is an administrator.
+    /// Returns whether an administrator exists.
     pub fn is_administrated(&self) -> bool {
         self.0.known.is_administrated()
     }
 
     fn of_token(&self, token: &str) -> Result<Holder, Denied> {
         let own = &*self.0;
-        // first: what changes while it is looked up is looked up again
+        // Read before the lookup, so that a concurrent change invalidates the cached result.
         let changes = own.known.changes();
         let date = own.clock.date();
         own.tokens.holder(token, date, changes, || self.look_up(token, date))
@@ -163,7 +163,7 @@ impl Recorder for Access {
                 && !behalf.has_written()
                 && let Err(error) = self.0.store.note(behalf, &what).await
             {
-                tracing::warn!(%error, what, "done, and not in the record of changes");
+                tracing::warn!(%error, what, "failed to write a completed request to the audit log");
             }
             answered
         })

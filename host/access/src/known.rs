@@ -1,4 +1,4 @@
-//! What is known of users, roles and keys: it follows the rows, and a request finds in one step who somebody is and what he may.
+//! In-memory index of users, roles and API keys. One lookup yields an account with all its permissions.
 
 use arc_swap::ArcSwapOption;
 use base64::Engine;
@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::Notify;
 
-/// A user, with all that he may do.
+/// A user and its effective permissions.
 #[derive(Debug)]
 pub(crate) struct KnownUser {
     pub(crate) user: User,
@@ -32,7 +32,7 @@ impl KnownUser {
     }
 }
 
-/// A key of a machine.
+/// An API key and its permissions.
 #[derive(Debug)]
 pub(crate) struct KnownKey {
     pub(crate) name: Box<str>,
@@ -46,7 +46,7 @@ impl KnownKey {
     }
 }
 
-/// Before the name of a key, where those of users stand.
+/// Prefix that distinguishes the account names of API keys from user names.
 pub(crate) const KEY: &str = "key:";
 
 /// Values of `policy`.
@@ -54,25 +54,26 @@ const UNKNOWN: u8 = 0;
 const OPEN: u8 = 1;
 const LOGIN: u8 = 2;
 
-/// Follows the store. Made before the store is opened, so that nothing is missed.
+/// Index of accounts, updated from the store. Create it before opening the store, so that it misses no
+/// change.
 #[derive(Default)]
 pub struct Known {
     users: DashMap<Box<str>, Arc<KnownUser>>,
     roles: RwLock<BTreeMap<String, Role>>,
-    /// by digest
+    /// Keyed by digest.
     keys: DashMap<Box<str>, Arc<KnownKey>>,
     tokens: ArcSwapOption<hmac::Key>,
     policy: AtomicU8,
     administrated: AtomicBool,
-    /// how often something of all this changed
+    /// Change counter, which invalidates the token cache.
     changes: AtomicU64,
-    /// something of the group as a whole changed
+    /// Notified on every change.
     pub(crate) turned: Notify,
 }
 
 impl std::fmt::Debug for Known {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Known").field("users", &self.users.len()).finish_non_exhaustive()
+        f.debug_struct("AccountIndex").field("users", &self.users.len()).finish_non_exhaustive()
     }
 }
 
@@ -96,13 +97,13 @@ impl Follow for Known {
             }
             self.turned.notify_one();
         }
-        // Afterwards: what was looked up meanwhile is looked up again.
+        // Incremented last, so that concurrent lookups are invalidated.
         self.changes.fetch_add(1, Ordering::Release);
     }
 }
 
 impl Known {
-    /// How often users, roles or keys changed so far.
+    /// Returns the number of changes to users, roles and keys so far.
     pub(crate) fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }
@@ -110,7 +111,7 @@ impl Known {
     fn sign_with(&self, text: &str) {
         match STANDARD.decode(text) {
             Ok(bytes) => self.tokens.store(Some(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))),
-            Err(error) => tracing::error!(%error, "what tokens are signed with cannot be read"),
+            Err(error) => tracing::error!(%error, "failed to decode the token signing key"),
         }
     }
 
@@ -174,12 +175,12 @@ impl Known {
         self.tokens.load_full()
     }
 
-    /// Whether there is an administrator.
+    /// Returns whether an administrator exists.
     pub fn is_administrated(&self) -> bool {
         self.administrated.load(Ordering::Acquire)
     }
 
-    /// What the group asks of those who administer it from elsewhere; none while that is not known.
+    /// Returns the group's policy for remote administration, or `None` if it is not known yet.
     pub(crate) fn policy(&self) -> Option<Policy> {
         match self.policy.load(Ordering::Acquire) {
             UNKNOWN => None,
@@ -187,17 +188,14 @@ impl Known {
         }
     }
 
-    /// All users by name.
     pub(crate) fn users(&self) -> BTreeMap<Box<str>, Arc<KnownUser>> {
         self.users.iter().map(|known| (known.key().clone(), known.value().clone())).collect()
     }
 
-    /// All roles by name.
     pub(crate) fn roles(&self) -> BTreeMap<String, Role> {
         self.roles.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// All keys by name.
     pub(crate) fn keys(&self) -> BTreeMap<Box<str>, Arc<KnownKey>> {
         self.keys.iter().map(|known| (known.name.clone(), known.value().clone())).collect()
     }
@@ -210,7 +208,7 @@ mod tests {
     use muster_core::access::{Act, Action, Permission};
     use muster_core::persist::{Command, MemoryRows};
 
-    /// What follows from commands, one after the other.
+    /// Returns the index after applying the commands in order.
     fn after(acts: Vec<Act>) -> Known {
         let (known, mut rows) = (Known::default(), MemoryRows::default());
         for act in acts {

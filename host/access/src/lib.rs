@@ -1,7 +1,8 @@
-//! Who may do what on this cluster: users with roles, keys of machines, and what they log in with.
+//! Authentication and authorization: users, roles, API keys and login tokens.
 //!
-//! Everything that lasts is in rows of the Raft group, so that a login counts on every member, and ends on all of them at once. A
-//! password is verified once and then remembered by a keyed digest, for as long as this process runs.
+//! All durable state is replicated through Raft, so a login is valid on every member and is revoked on all of
+//! them at once. A password is verified once and then cached as a keyed digest for the lifetime of the
+//! process.
 
 mod authenticate;
 mod failures;
@@ -31,21 +32,21 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The user that the first administrator is unless it is said otherwise. Source: Nacos `AuthConstants.DEFAULT_USER`.
+/// Default name of the first administrator. Source: Nacos `AuthConstants.DEFAULT_USER`.
 pub const FIRST: &str = "nacos";
 
-/// What the settings say of it.
+/// Access control settings.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// whether clients have to log in
+    /// Whether clients must authenticate.
     pub clients_log_in: bool,
-    /// whether everybody may administer until there is an administrator, from wherever he calls
+    /// Whether anonymous remote callers may administer the cluster until an administrator exists.
     pub open_administration: bool,
-    /// how long a login lasts. Source: Nacos `nacos.core.auth.plugin.nacos.token.expire.seconds`
+    /// Lifetime of a login token. Source: Nacos `nacos.core.auth.plugin.nacos.token.expire.seconds`.
     pub token_life: Duration,
-    /// the password of a first administrator who is to be there from the start
+    /// If set, the first administrator is created at startup with this password.
     pub first_password: Option<Secret>,
-    /// where the files are that only the user of the node can read
+    /// Directory of the credential files.
     pub folder: PathBuf,
 }
 
@@ -61,7 +62,7 @@ impl Default for Options {
     }
 }
 
-/// See the module. Clones are handles to the same.
+/// Shared handle to the node's access control.
 #[derive(Clone)]
 pub struct Access(Arc<Inner>);
 
@@ -75,9 +76,9 @@ struct Inner {
     monitor: monitor::Monitor,
     renewals: Renewals,
     tokens: tokens::TokenCache,
-    /// what the command line signs with, on this machine
+    /// Key with which the local CLI signs requests.
     command_line: ring::hmac::Key,
-    /// the requests of gRPC, with the rights that they need
+    /// The gRPC request types and the permissions they require.
     requests: OnceLock<Vec<(&'static str, Right)>>,
 }
 
@@ -87,7 +88,7 @@ impl Access {
         &self.0.renewals
     }
 
-    /// Says which right each request of gRPC needs, for people to read.
+    /// Records the permission that each gRPC request requires, for display.
     pub fn tell_of(&self, requests: impl Iterator<Item = (&'static str, Right)>) {
         self.0.requests.get_or_init(|| requests.collect());
     }
@@ -95,6 +96,6 @@ impl Access {
 
 impl std::fmt::Debug for Access {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Access").finish_non_exhaustive()
+        f.debug_struct("AccessControl").finish_non_exhaustive()
     }
 }

@@ -1,4 +1,4 @@
-//! Passwords: hashed with bcrypt, verified once, then remembered by a keyed digest.
+//! Password hashing with bcrypt, and a cache of verified passwords as keyed digests.
 
 use muster_base::secret::is_sample;
 use quick_cache::sync::Cache;
@@ -7,35 +7,34 @@ use ring::hmac;
 use std::sync::Arc;
 use tokio::sync::{OnceCell, Semaphore};
 
-/// Rounds of bcrypt, as a power of two. Source: Nacos `PasswordEncoderUtil`, Spring's default.
+/// Base-2 logarithm of the number of rounds. Source: Nacos `PasswordEncoderUtil`, Spring's default.
 const COST: u32 = 10;
-/// Bytes of a password; bcrypt looks at no more (A-039, CVE-2025-22228).
+/// Maximum password length. bcrypt ignores further bytes (A-039, CVE-2025-22228).
 pub const LONGEST: usize = 72;
-/// Pairs that are remembered.
 const MOST: usize = 65_536;
-/// Why a password is not taken.
+/// Why a password is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PasswordError {
-    /// there is none
+    /// The password is blank.
     #[error("password is blank")]
     Blank,
-    /// a part of it would not count
+    /// bcrypt would truncate the password.
     #[error("Password length must not exceed {LONGEST} characters, counted in bytes of UTF-8")]
     Long,
-    /// everybody tries it
+    /// The password is a well-known default or equals the user name.
     #[error(
-        "this password is in manuals, or is the name of its user, and would be the first one that is tried: choose another"
+        "the password is a well-known default or equals the user name: choose another"
     )]
     Sample,
-    /// bcrypt failed
-    #[error("the password cannot be hashed")]
+    /// bcrypt failed.
+    #[error("failed to hash the password")]
     Hash,
 }
 
-/// Whether somebody may have this password.
+/// Validates a new password for the user `name`.
 ///
 /// # Errors
-/// [`PasswordError`]
+/// See [`PasswordError`].
 pub fn check(name: &str, password: &str) -> Result<(), PasswordError> {
     if password.trim().is_empty() {
         Err(PasswordError::Blank)
@@ -48,14 +47,14 @@ pub fn check(name: &str, password: &str) -> Result<(), PasswordError> {
     }
 }
 
-/// See the module.
+/// Hashes and verifies passwords, and caches successful verifications.
 pub(crate) struct Passwords {
-    /// drawn for this process
+    /// Random key, generated per process.
     key: hmac::Key,
     right: Cache<[u8; 32], ()>,
-    /// as many at a time as there are processors
+    /// Limits concurrent bcrypt runs to the number of processors.
     turns: Arc<Semaphore>,
-    /// what a password of nobody is compared with, so that it takes as long as that of somebody
+    /// Compared against for unknown users, so that timing does not reveal which users exist.
     nobody: OnceCell<String>,
 }
 
@@ -109,7 +108,7 @@ impl Passwords {
             }
         };
         if is_right {
-            // Gone meanwhile at worst, and verified again then.
+            // If the entry was evicted meanwhile, the password is just verified again.
             let _ = place.insert(());
         }
         Ok((is_right, admitted))
@@ -120,10 +119,7 @@ impl Passwords {
         self.nobody.get_or_init(async || tokio::task::spawn_blocking(drawn).await.unwrap_or_default()).await
     }
 
-    /// What is kept of a new password.
-    ///
-    /// # Errors
-    /// [`PasswordError`]
+    /// Validates and hashes a new password.
     pub(crate) async fn hash(&self, name: &str, password: &str) -> Result<String, PasswordError> {
         check(name, password)?;
         let Ok(_turn) = self.turns.acquire().await else { return Err(PasswordError::Hash) };
@@ -134,7 +130,7 @@ impl Passwords {
 }
 
 async fn compare(password: &str, hash: &str) -> bool {
-    // bcrypt itself would look at its beginning only
+    // bcrypt would silently truncate a longer password.
     if password.len() > LONGEST {
         return false;
     }
@@ -170,7 +166,7 @@ mod tests {
         // Only the first caller has the hash, so the others succeed only by sharing its result.
         let asked = (0..200).map(|caller| ask("right one", if caller == 0 { &hash } else { "" }, 1));
         assert!(futures_util::future::join_all(asked).await.into_iter().all(|is_right| is_right));
-        // another password has another epoch
+        // Changing the password changes the epoch.
         assert!(!ask("right one", "", 2).await);
         assert!(!ask("wrong one", &hash, 1).await);
         let digest = passwords.digest("dana", "right one", 1);

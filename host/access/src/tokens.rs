@@ -1,4 +1,4 @@
-//! Tokens of logins: JSON Web Tokens as Nacos makes them, which any member can check and none has to remember.
+//! Login tokens: Nacos-compatible JSON Web Tokens, which any member can verify statelessly.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,34 +10,31 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// `{"alg":"HS256"}`, the only algorithm that is taken. Source: Nacos `NacosSignatureAlgorithm`.
+/// `{"alg":"HS256"}`, the only accepted algorithm. Source: Nacos `NacosSignatureAlgorithm`.
 const HEAD: &str = "eyJhbGciOiJIUzI1NiJ9";
 
-/// What a token says. Times are in seconds since the Unix epoch.
+/// JWT claims. Times are in seconds since the Unix epoch.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Claims {
-    /// the user
+    /// User name.
     pub(crate) sub: String,
-    /// when it ends
+    /// Expiry time.
     pub(crate) exp: u64,
-    /// when it was made
+    /// Issue time.
     pub(crate) iat: u64,
-    /// that of the user's password
+    /// The user's password epoch.
     pub(crate) epoch: u64,
 }
 
 pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
-    // Texts and numbers always encode.
+    // Serializing strings and numbers cannot fail.
     let payload = serde_json::to_vec(claims).unwrap_or_default();
     let signed = format!("{HEAD}.{}", URL_SAFE_NO_PAD.encode(payload));
     let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, signed.as_bytes()));
     format!("{signed}.{signature}")
 }
 
-/// What a token says that was made with this key and has not ended.
-///
-/// # Errors
-/// Why it is worth nothing.
+/// Verifies the format, signature and expiry of a token, and returns its claims.
 pub(crate) fn read(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claims, Denied> {
     let (signed, signature) = token.rsplit_once('.').ok_or(Denied::NoToken)?;
     let payload = signed.strip_prefix(HEAD).and_then(|rest| rest.strip_prefix('.')).ok_or(Denied::NoToken)?;
@@ -48,7 +45,7 @@ pub(crate) fn read(key: &hmac::Key, token: &str, seconds: u64) -> Result<Claims,
     if claims.exp <= seconds { Err(Denied::Expired) } else { Ok(claims) }
 }
 
-/// Whose a token is.
+/// The account that a token belongs to.
 #[derive(Clone)]
 pub(crate) struct Holder {
     pub(crate) account: Arc<Account>,

@@ -1,4 +1,4 @@
-//! Users, roles and keys: made, changed and removed on all members at once; and what a group needs before anybody can log in.
+//! Replicated changes to users, roles and API keys, and initialization of the group's access control state.
 
 use super::known::KnownUser;
 use super::monitor::Monitor;
@@ -24,44 +24,44 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Longest name of a user, a role or a key, characters. Source: Nacos, columns of `users` and `roles`.
+/// Maximum length of a user, role or key name. Source: Nacos, columns of `users` and `roles`.
 const LONGEST_NAME: usize = 50;
-/// Pause before something is tried again that a group needs.
+/// Interval between initialization attempts.
 const AGAIN: Duration = Duration::from_secs(5);
-/// How long a start waits for a group that it founds.
+/// Maximum time that startup waits for a group that this node bootstraps.
 const FOUNDED_MOST: Duration = Duration::from_secs(5);
 
-/// Why something was not done to a user, a role or a key.
+/// Error from changing a user, role or API key.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
-    /// the name cannot be one
+    /// The named field is blank.
     #[error("{0} is blank")]
     Blank(&'static str),
-    /// as above
-    #[error("a name has at most {LONGEST_NAME} characters, without spaces, commas and colons")]
+    /// The name is too long or has a forbidden character.
+    #[error("a name must have at most {LONGEST_NAME} characters and no spaces, commas or colons")]
     Name,
-    /// the password cannot be one
+    /// The password is invalid.
     #[error(transparent)]
     Password(#[from] PasswordError),
-    /// the permission cannot be one
+    /// The permission is invalid.
     #[error(transparent)]
     Permission(#[from] NoPermission),
-    /// the rows say no
+    /// The change conflicts with the stored state.
     #[error("{0}")]
     Refused(String),
-    /// it could not be made durable
+    /// The change could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
 }
 
-/// A key for a machine, before there is one.
+/// Parameters of a new API key.
 #[derive(Clone, Debug)]
 pub struct NewKey {
-    /// its name
+    /// Name of the key.
     pub name: String,
-    /// what it may do
+    /// Permissions granted to the key.
     pub permissions: BTreeSet<Permission>,
-    /// when it ends, since the Unix epoch; none for never
+    /// Expiry time since the Unix epoch; `None` for no expiry.
     pub until: Option<muster_core::Millis>,
 }
 
@@ -78,10 +78,10 @@ fn named(name: &str, what: &'static str) -> Result<String, AccessError> {
 }
 
 impl Access {
-    /// Over `known`, which follows `store`. Makes the file that the command line signs with.
+    /// Creates the handle and writes the CLI key file. `accounts` must observe `store`.
     ///
     /// # Errors
-    /// Why that cannot be written.
+    /// Fails if the file cannot be written.
     pub fn new(known: Arc<Known>, store: Store, clock: Clock, options: Options) -> io::Result<Self> {
         let command_line = files::begin(&options.folder)?;
         let (passwords, guesses, tokens) = (Passwords::new(), Guesses::new(), tokens::TokenCache::new());
@@ -101,8 +101,8 @@ impl Access {
         })))
     }
 
-    /// Looks after what the group needs, and after the file that makes the first administrator. `is_new`: this node had no data
-    /// when it was started.
+    /// Spawns the task that initializes the group's access control and maintains the bootstrap token file.
+    /// `is_new` means that the node started without data.
     pub fn start(&self, tasks: &Tasks, is_new: bool) {
         let access = self.clone();
         tasks.spawn("access", move |stop| access.keep(is_new, stop));
@@ -112,7 +112,8 @@ impl Access {
         tasks.spawn("password-checks", |stop| access.verify_in_background(stop));
     }
 
-    /// Waits until it is known what a group asks for that this node founds, and until the administrator of the settings can log in.
+    /// If this node bootstraps the group, waits until the policy is stored and the configured administrator
+    /// can log in.
     pub async fn settled(&self) {
         let own = &*self.0;
         if own.store.is_founder() {
@@ -125,7 +126,7 @@ impl Access {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             };
-            // Where there is no majority yet, that is said elsewhere.
+            // A missing quorum is reported elsewhere.
             let _ = tokio::time::timeout(FOUNDED_MOST, known).await;
         }
     }
@@ -151,16 +152,17 @@ impl Access {
         }
     }
 
-    /// What is there already stays, so that several members may do it.
+    /// Stores the token secret and the policy. Idempotent, so several members may call it.
     async fn begin(&self) {
         let tokens = Hidden(STANDARD.encode(rand::random::<[u8; 32]>()));
         let policy = Policy { login: self.0.store.is_founder() };
         if let Err(error) = self.act::<()>(Act::Begin { tokens, policy }).await {
-            tracing::debug!(%error, "nobody can log in yet");
+            tracing::debug!(%error, "failed to initialize access control; logins are not possible yet");
         }
     }
 
-    /// The file is there while it is of use.
+    /// Creates the configured first administrator, or keeps the bootstrap token file until an administrator
+    /// exists.
     async fn look_after_first(&self, is_told: &mut bool) {
         let own = &*self.0;
         let path = own.options.folder.join(files::FIRST);
@@ -168,7 +170,7 @@ impl Access {
             if let Err(error) = std::fs::remove_file(&path)
                 && error.kind() != io::ErrorKind::NotFound
             {
-                tracing::warn!(%error, path = %path.display(), "not removed; it is of no use any more");
+                tracing::warn!(%error, path = %path.display(), "failed to remove the obsolete bootstrap token file");
             }
             return;
         }
@@ -176,9 +178,9 @@ impl Access {
             let by = By { name: Some("settings".into()), from: "".into() };
             match self.create_first(FIRST, password.reveal(), by).await {
                 Ok(()) => {
-                    tracing::info!(user = FIRST, "the first administrator has the password of the settings")
+                    tracing::info!(user = FIRST, "created the first administrator with the configured password")
                 }
-                Err(error) => tracing::warn!(%error, "the first administrator was not created"),
+                Err(error) => tracing::warn!(%error, "failed to create the first administrator"),
             }
             return;
         }
@@ -189,20 +191,20 @@ impl Access {
         match files::write(&own.options.folder, files::FIRST, &files::first(&tokens)) {
             Ok(path) => tracing::info!(
                 token = %std::path::absolute(&path).unwrap_or(path).display(),
-                "there is no administrator yet: `muster access first` makes one on this machine, and the token in this file does \
-                 from elsewhere"
+                "no administrator exists yet: run `muster access bootstrap` on this machine, or use \
+                 the token in this file from another"
             ),
-            Err(error) => tracing::warn!(%error, path = %path.display(), "not written"),
+            Err(error) => tracing::warn!(%error, path = %path.display(), "failed to write the bootstrap token file"),
         }
         if self.is_open() {
             tracing::warn!(
-                "everybody who reaches this node may administer the cluster, from wherever he calls: create an administrator with \
-                 `muster access first`"
+                "anyone who can reach this node can administer the cluster: create an administrator \
+                 with `muster access bootstrap`"
             );
         }
     }
 
-    /// Whether this is what the file of any member says.
+    /// Returns whether `text` is the cluster's bootstrap token.
     pub fn is_first_token(&self, text: &str) -> bool {
         let own = self.0.known.tokens().map(|tokens| files::first(&tokens));
         own.is_some_and(|own| {
@@ -211,10 +213,10 @@ impl Access {
         })
     }
 
-    /// A login of somebody who has shown who he is: the token, and for how many seconds it lasts.
+    /// Issues a token for an authenticated user, and returns it with its lifetime in seconds.
     ///
     /// # Errors
-    /// While the group cannot write what it needs for that.
+    /// Fails while the group cannot commit the token secret.
     pub(crate) async fn issue(
         &self,
         known: &KnownUser,
@@ -245,10 +247,10 @@ impl Access {
         Ok(User { password, epoch: rand::random(), roles, created: self.0.clock.date() })
     }
 
-    /// Creates the first administrator, on behalf of `by`.
+    /// Creates the first administrator on behalf of `actor`.
     ///
     /// # Errors
-    /// Where there is one already, and others.
+    /// Fails if an administrator already exists; see also [`AccessError`].
     pub async fn create_first(&self, name: &str, password: &str, by: By) -> Result<(), AccessError> {
         let name = named(name, "username")?;
         let user = self.user(&name, password, [ADMINISTRATOR.to_owned()].into()).await?;
@@ -275,10 +277,10 @@ impl Access {
         }
     }
 
-    /// Gives a user another password: his tokens end.
+    /// Sets a user's password, which revokes the user's tokens.
     ///
     /// # Errors
-    /// [`AccessError`]
+    /// See [`AccessError`].
     pub async fn set_password(&self, name: &str, password: &str) -> Result<(), AccessError> {
         let password = Hidden(self.0.passwords.hash(name, password).await?);
         let act = Act::SetPassword { name: name.to_owned(), password, epoch: rand::random() };
@@ -288,10 +290,10 @@ impl Access {
         }
     }
 
-    /// Removes a user; that there is none is fine.
+    /// Deletes a user. Succeeds if there is no such user.
     ///
     /// # Errors
-    /// For an administrator, and others.
+    /// Fails for an administrator; see also [`AccessError`].
     pub async fn delete_user(&self, name: &str) -> Result<(), AccessError> {
         match self.act(Act::DeleteUser { name: name.to_owned() }).await? {
             DeleteUserOutcome::Forbidden => Err(AccessError::Refused(format!("cannot delete admin: {name}"))),
@@ -299,10 +301,10 @@ impl Access {
         }
     }
 
-    /// Gives a user a role.
+    /// Assigns a role to a user.
     ///
     /// # Errors
-    /// [`AccessError`]
+    /// See [`AccessError`].
     pub async fn bind(&self, role: &str, user: &str) -> Result<(), AccessError> {
         let role = named(role, "role")?;
         match self.act(Act::Bind { role: role.clone(), user: user.to_owned() }).await? {
@@ -314,23 +316,23 @@ impl Access {
         }
     }
 
-    /// Takes a role from a user, or from all; that nobody has it is fine.
+    /// Unassigns a role from one user, or from all users. Succeeds if it was not assigned.
     ///
     /// # Errors
-    /// Where no administrator would be left, and others.
+    /// Fails if no administrator would remain; see also [`AccessError`].
     pub async fn unbind(&self, role: &str, user: Option<&str>) -> Result<(), AccessError> {
         match self.act(Act::Unbind { role: role.to_owned(), user: user.map(str::to_owned) }).await? {
             UnassignRoleOutcome::Forbidden => Err(AccessError::Refused(
-                "the last administrator cannot give that up: appoint another first".into(),
+                "cannot demote the last administrator: promote another user first".into(),
             )),
             UnassignRoleOutcome::Done => Ok(()),
         }
     }
 
-    /// Lets a role do something, or no more.
+    /// Grants a permission to a role, or revokes it.
     ///
     /// # Errors
-    /// [`AccessError`]
+    /// See [`AccessError`].
     pub async fn permit(
         &self,
         role: &str,
@@ -350,10 +352,10 @@ impl Access {
         }
     }
 
-    /// Makes a key for a machine. It is answered, and kept nowhere.
+    /// Creates an API key and returns it. Only its digest is stored.
     ///
     /// # Errors
-    /// [`AccessError`]
+    /// See [`AccessError`].
     pub async fn create_key(&self, new: NewKey) -> Result<String, AccessError> {
         let NewKey { name, permissions, until } = new;
         let name = named(&name, "name")?;
@@ -361,18 +363,18 @@ impl Access {
         let (text, digest) = files::new_key();
         let key = MachineKey { digest, permissions, until, created: self.0.clock.date() };
         match self.act(Act::CreateKey { name: name.clone(), key }).await? {
-            CreateOutcome::Exists => Err(AccessError::Refused(format!("there is a key {name} already"))),
+            CreateOutcome::Exists => Err(AccessError::Refused(format!("API key {name} already exists"))),
             CreateOutcome::Done => Ok(text),
         }
     }
 
-    /// Removes a key.
+    /// Deletes an API key.
     ///
     /// # Errors
-    /// [`AccessError`]
+    /// See [`AccessError`].
     pub async fn delete_key(&self, name: &str) -> Result<(), AccessError> {
         match self.act(Act::DeleteKey { name: name.to_owned() }).await? {
-            UpdateOutcome::Missing => Err(AccessError::Refused(format!("there is no key {name}"))),
+            UpdateOutcome::Missing => Err(AccessError::Refused(format!("API key {name} not found"))),
             UpdateOutcome::Done => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! The only clock. It tells how much time this node has lived through, and which date to put on what others read.
+//! The node's only clock: monotonic time that excludes process pauses, and slewed wall-clock time.
 
 use muster_core::Millis;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -6,45 +6,44 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
-/// How often [`Clock::keep`] has to run.
+/// Interval at which [`Clock::tick`] must be called.
 pub const KEEP_EVERY: Duration = Duration::from_millis(200);
-/// A node that did not look at its clock for longer than this many milliseconds stood still.
+/// A longer gap between two clock reads counts as a process pause.
 const STOOD_STILL: u64 = 1_000;
-/// Most that the date is held back in one [`KEEP_EVERY`], in milliseconds: a quarter of it, so that it always goes forwards.
+/// Maximum backward adjustment per tick. A quarter of [`TICK_INTERVAL`], so the date always advances.
 const ADJUST_MOST: i64 = 50;
-/// Forwards it moves as much, or by this part of what is missing: a short error of the machine's clock does not move it far,
-/// and after a weekend of sleep it is right within two minutes.
+/// The forward adjustment per tick is up to `MAX_SLEW_MS` or the drift divided by this, whichever is larger.
+/// A brief system clock error moves the date little, yet a weekend's suspend is corrected within two minutes.
 const PART: i64 = 50;
 
-/// Time of this node. Cheap to clone; all clones agree.
+/// The node's clock. Clones are cheap and share their state.
 ///
-/// What clients and peers are judged by is [`now`](Self::now). It begins as the machine's time and then counts what
-/// the node lived through: setting the machine's clock makes nobody late, and neither does a node that is paused
-/// (a machine that is moved, `SIGSTOP`), whose clients' beats wait in its sockets. What others read is dated with
-/// [`date`](Self::date), which follows the machine's clock slowly and never goes back: clients drop a list that is
-/// older than the one they hold.
+/// Timeouts use [`now`](Self::now), which starts at the system time and advances only while the process runs.
+/// Neither a system clock step nor a pause (VM migration, `SIGSTOP`) expires clients whose heartbeats wait in
+/// socket buffers. Timestamps sent to others use [`date`](Self::date), which slews towards the system clock
+/// and never decreases, because clients discard a list older than the one they have.
 #[derive(Clone, Debug)]
 pub struct Clock(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     start: Instant,
-    /// the machine's time at `start`
+    /// System time at `start`.
     began: u64,
-    /// milliseconds from `start` to the latest look at this clock
+    /// Milliseconds from `start` to the latest read.
     looked: AtomicU64,
-    /// milliseconds in which the node stood still; changed with `waking` held
+    /// Total pause time in milliseconds. Written under `resume_lock`.
     still: AtomicU64,
     waking: Mutex<()>,
-    /// the latest answers of `now` and `date`
+    /// Latest results of `now` and `date`.
     latest: AtomicU64,
     dated: AtomicU64,
-    /// how far the machine's clock was set forward since `start`, as far as the date followed, in milliseconds
+    /// System clock adjustment applied to the date so far, in milliseconds.
     set: AtomicI64,
 }
 
 impl Clock {
-    /// Starts at the machine's time.
+    /// Creates a clock that starts at the system time.
     pub fn system() -> Self {
         Self::starting_at(machine())
     }
@@ -63,16 +62,16 @@ impl Clock {
         }))
     }
 
-    /// The time that everything is judged by. Never goes back, and never jumps ahead.
+    /// Returns the monotonic time used for timeouts. It never jumps.
     pub fn now(&self) -> Millis {
         self.at(self.0.until(Instant::now()))
     }
 
-    /// `now`, `elapsed` milliseconds after the start.
+    /// Returns `now` as of `elapsed` milliseconds after the start.
     fn at(&self, elapsed: u64) -> Millis {
         let inner = &*self.0;
         let pause = || elapsed.saturating_sub(inner.looked.load(Ordering::Acquire));
-        // All threads wake up at once: the first takes the pause out, and the others wait until it has.
+        // All threads resume at once: the first records the pause while the others wait.
         let _waking =
             (pause() > STOOD_STILL).then(|| inner.waking.lock().unwrap_or_else(PoisonError::into_inner));
         if pause() > STOOD_STILL {
@@ -84,17 +83,18 @@ impl Clock {
         Millis(raise(&inner.latest, now))
     }
 
-    /// How long this node stood still since its start.
+    /// Returns the total time the process has been paused.
     pub fn stood_still(&self) -> Millis {
         Millis(self.0.still.load(Ordering::Acquire))
     }
 
-    /// The date, in milliseconds since the Unix epoch, for what others read.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     pub fn date(&self) -> Millis {
         self.date_at(Instant::now())
     }
 
-    /// The same for whoever has just looked at the time: that costs as much as finding a service.
+    /// Like [`date`](Self::date), but reuses a recent `Instant`. Reading the clock costs as much as a service
+    /// lookup.
     pub fn date_at(&self, just_now: Instant) -> Millis {
         Millis(raise(&self.0.dated, self.reading(just_now)))
     }
@@ -104,12 +104,12 @@ impl Clock {
         ran.saturating_add_signed(self.0.set.load(Ordering::Relaxed))
     }
 
-    /// The date of a past `now`.
+    /// Converts an earlier result of `now` to wall-clock time.
     pub fn date_of(&self, time: Millis) -> Millis {
         self.date() - self.now().since(time)
     }
 
-    /// Waits until `now` is `time`; forever for none.
+    /// Sleeps until `now` reaches `time`, or forever if it is `None`.
     pub async fn reach(&self, time: Option<Millis>) {
         let Some(time) = time else { return std::future::pending().await };
         loop {
@@ -117,13 +117,13 @@ impl Clock {
             if left == Millis(0) {
                 return;
             }
-            // After a pause there is more left than was slept.
+            // Loop, because a pause does not count towards the deadline.
             tokio::time::sleep(Duration::from_millis(left.0)).await;
         }
     }
 
-    /// Looks at the time, so that a pause is told from having nothing to do, and moves the date a little towards the
-    /// machine's. Answers how far apart they were, in milliseconds.
+    /// Reads the clock, so that idleness is not mistaken for a pause, and slews the date towards the system
+    /// time. Returns the drift in milliseconds.
     pub fn keep(&self) -> i64 {
         self.now();
         self.follow(machine())
@@ -145,13 +145,12 @@ impl Inner {
 }
 
 fn machine() -> Millis {
-    #[allow(clippy::disallowed_methods, reason = "this is the clock")]
+    #[allow(clippy::disallowed_methods, reason = "the clock is the only reader of system time")]
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// The greater of `cell` and `to`, which is in there afterwards. Many ask within the same millisecond, and who writes nothing takes the
-/// line from no other core.
+/// Atomic maximum that returns the new value. Skips the write when possible to avoid cache line contention.
 fn raise(cell: &AtomicU64, to: u64) -> u64 {
     let known = cell.load(Ordering::Acquire);
     if known >= to { known } else { cell.fetch_max(to, Ordering::AcqRel).max(to) }
@@ -174,7 +173,7 @@ mod tests {
     #[test]
     fn setting_the_machines_clock_moves_the_date_slowly_and_the_time_not_at_all() {
         let clock = Clock::starting_at(Millis(10_000));
-        let soon = Millis(10_200); // this test is over before
+        let soon = Millis(10_200); // The test finishes before this.
         assert!((1_800..=2_000).contains(&clock.follow(Millis(12_000))));
         let shown = clock.date();
         assert!(shown >= Millis(10_050) && shown < soon + Millis(50), "{shown:?}");
@@ -203,7 +202,7 @@ mod tests {
         }
         assert_eq!(clock.at(62_900), Millis(2_900));
         assert_eq!(clock.stood_still(), Millis(60_000));
-        // a thread that read the machine's clock before the pause and comes to its senses after it
+        // A thread that read the time before the pause and resumes after it.
         assert_eq!(clock.at(2_950), Millis(2_900));
         assert_eq!(clock.at(63_400), Millis(3_400));
         assert_eq!(clock.stood_still(), Millis(60_000));

@@ -1,13 +1,12 @@
-//! What a client is told of a fault that it can do nothing about.
+//! Reports internal errors to clients without exposing their cause.
 
 use std::fmt::Display;
 
-/// Writes `error` to the log under a number of its own, and answers what the client is told: where to look, and nothing of what
-/// this node is made of.
+/// Logs `error` under a random id and returns a message for the client that contains only that id.
 pub fn incident(error: &dyn Display) -> String {
     let id = format!("{:016x}", rand::random::<u64>());
-    tracing::error!(request = id, %error, "a request failed within this node");
-    format!("this node could not do it; its log says why, at request {id}")
+    tracing::error!(request = id, %error, "request failed with an internal error");
+    format!("internal error; see the node's log for request {id}")
 }
 
 #[cfg(test)]

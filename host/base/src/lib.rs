@@ -1,4 +1,4 @@
-//! What every part of a node needs and none of them is. Knows no protocol and nothing of services.
+//! Utilities shared by all crates of a node, independent of protocols and services.
 
 pub mod atomic_file;
 pub mod clock;

@@ -1,9 +1,9 @@
-//! Keeps the Raft library from repeating itself in the log.
+//! Suppresses repeated log lines of the Raft library.
 //!
-//! While a member is away, the library says so with every heartbeat, several times: 135 MB a day. The first line of a
-//! kind is written, those that follow are counted, and once a minute one line says how many there were. A kind that
-//! was not seen for two minutes is new again. Lines of anybody else pass untouched, and so do all of them when the
-//! operator's directives name `openraft`.
+//! While a member is unreachable, the library logs several lines per heartbeat: 135 MB a day. The first line
+//! of each kind is written; repeats are counted and summarized once a minute. A kind expires after two
+//! minutes without a line. Other targets are unaffected, and suppression is off if the log directives mention
+//! `openraft`.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -17,40 +17,37 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// Whose lines are looked at.
 const LIBRARY: &str = "openraft";
-/// Between two lines that say what was held back.
 const TELL_EVERY: Duration = Duration::from_secs(60);
-/// How long a kind is known after its last line.
+/// Time after its last line at which a kind expires.
 const KNOWN_FOR: Duration = Duration::from_secs(120);
-/// Kinds that are known at a time. Lines of one more are all written.
+/// Maximum number of tracked kinds. Lines of further kinds are always written.
 const MOST_KINDS: usize = 256;
-/// As much of a line as is compared, in bytes.
 const COMPARED: usize = 400;
-/// Digits of the shortest number that makes a kind: ids of members have more, nearly always; indexes, counts and times
-/// have fewer.
+/// Numbers with at least this many digits distinguish kinds. Member ids nearly always have more; indexes,
+/// counts and durations have fewer.
 const ID_DIGITS: usize = 9;
-/// What the library says after each failure to reach a member, and which says nothing more.
+/// Redundant message that follows every failure to reach a member.
 const ECHO: &str = "backoff mode: drain events";
-/// How a call to a member ends that came to nothing, behind its id. Source: `muster_raft::CallError`.
+/// Text after the member id in the error of a failed call. Source: `muster_raft::CallError`.
 const UNREACHED: [&str; 2] = [": not connected", ": no answer in time"];
 
 static KINDS: Mutex<Kinds> = Mutex::new(Kinds(BTreeMap::new()));
 static IS_ON: AtomicBool = AtomicBool::new(true);
 static HELD: AtomicU64 = AtomicU64::new(0);
 
-/// Lines that were not written, since the start.
+/// Returns the number of lines suppressed since startup.
 pub fn held() -> u64 {
     HELD.load(Ordering::Relaxed)
 }
 
-/// Says once a minute what was held back.
+/// Logs a summary of the suppressed lines once a minute.
 pub async fn tell() -> Infallible {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
         let told = kinds(|kinds| kinds.tell(Instant::now()));
         if let Some(Told { lines, kinds, most }) = told {
-            tracing::warn!(lines, kinds, most, "the Raft library repeats itself; these lines were held back");
+            tracing::warn!(lines, kinds, most, "suppressed repeated log lines of the Raft library");
         }
     }
 }
@@ -59,11 +56,11 @@ fn kinds<T>(work: impl FnOnce(&mut Kinds) -> T) -> T {
     work(&mut KINDS.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// Holds lines back.
+/// Tracing layer that suppresses repeated lines.
 pub struct Quiet;
 
 impl Quiet {
-    /// From now on the log has these directives.
+    /// Enables suppression unless `directives` mention the Raft library.
     pub fn follow(directives: &str) {
         IS_ON.store(!directives.contains(LIBRARY), Ordering::Relaxed);
     }
@@ -88,7 +85,7 @@ impl<S: Subscriber> Layer<S> for Quiet {
     }
 }
 
-/// What a line says, without its time.
+/// The fields of an event, without its timestamp.
 #[derive(Default)]
 struct Line(String);
 
@@ -99,8 +96,8 @@ impl Visit for Line {
     }
 }
 
-/// What lines have in common that say the same: all about one member that is not reached, else the text without
-/// numbers that change from line to line.
+/// Returns the deduplication key: one per unreachable member, otherwise the text with variable numbers
+/// masked.
 fn kind(line: &str) -> String {
     for end in UNREACHED {
         if let Some(at) = line.find(end) {
@@ -119,26 +116,22 @@ fn kind(line: &str) -> String {
     kind + rest
 }
 
-/// What is known of a kind.
 struct Seen {
     last: Instant,
-    /// since it was told last
+    /// Lines suppressed since the last summary.
     held: u64,
 }
 
 struct Kinds(BTreeMap<String, Seen>);
 
-/// What was held back within a minute.
 #[derive(Debug, PartialEq)]
 struct Told {
     lines: u64,
     kinds: usize,
-    /// the kind with the most lines
     most: String,
 }
 
 impl Kinds {
-    /// Whether a line of this kind is to be written.
     fn is_news(&mut self, now: Instant, kind: String) -> bool {
         if let Some(seen) = self.0.get_mut(&kind) {
             let is_known = now.duration_since(seen.last) < KNOWN_FOR;

@@ -1,5 +1,5 @@
-//! How busy the machine is, from `/proc`; in a container with bounds of its own, how busy the container is. Zeros where
-//! nothing says so. And what this process takes.
+//! Resource usage of the machine and of this process, from `/proc`. In a container with limits, cgroup values
+//! replace the machine's. Unavailable load values are zero.
 
 use muster_core::Millis;
 use rustix::process::{Resource, getrlimit};
@@ -7,38 +7,38 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// Three numbers that Nacos shows among its metrics.
+/// Load values that Nacos reports in its metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Load {
-    /// share in use of the processors that there are for this process, 0 to 1: over the last minute, in a container since
-    /// it was last asked for
+    /// Utilization of the available CPUs, 0 to 1: over the last minute, or in a container since the previous
+    /// sample.
     pub cpu: f64,
-    /// load average of the machine of one minute
+    /// One-minute load average of the machine.
     pub load: f64,
-    /// share in use of the memory that there is for this process, 0 to 1
+    /// Utilization of the available memory, 0 to 1.
     pub memory: f64,
 }
 
-/// Least time between two readings of a container's use; whoever asks sooner is told the same again.
+/// Minimum interval between samples of a container's CPU time. Earlier calls return the previous value.
 const LEAST: Millis = Millis::from_secs(1);
 
-/// What measures it. A container only counts the time that it has used, so this remembers.
+/// Samples the system load. Keeps the previous sample, because a cgroup reports only cumulative CPU time.
 #[derive(Debug, Default)]
 pub struct Machine(Mutex<Used>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Used {
     at: Millis,
-    /// processor time, microseconds
+    /// CPU time in microseconds.
     time: u64,
     share: f64,
 }
 
 impl Machine {
-    /// The numbers as they are `now`.
+    /// Returns the current load.
     pub fn load(&self, now: Millis) -> Load {
         let text = |path| fs::read_to_string(path).unwrap_or_default();
-        // of bounds by time and by processor alike
+        // Accounts for both CPU quotas and CPU sets.
         let ours = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let all = processors(&text("/proc/stat")).max(ours);
         let group = Group::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
@@ -68,11 +68,11 @@ fn count(number: impl TryInto<u64>) -> f64 {
     number.try_into().unwrap_or_default() as f64
 }
 
-/// The control group of this process, as files. Inside a container its own one is often the root.
+/// Candidate directories of this process's cgroup. Inside a container it is often the root.
 struct Group([PathBuf; 4]);
 
 impl Group {
-    /// `mine` is `/proc/self/cgroup`.
+    /// `membership` is the content of `/proc/self/cgroup`.
     fn new(root: &Path, mine: &str) -> Self {
         let of = |names: &str| {
             let mut groups = mine.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
@@ -91,26 +91,26 @@ impl Group {
         self.read(file)?.trim().parse().ok()
     }
 
-    /// Microseconds that it has used.
+    /// Returns the CPU time used, in microseconds.
     fn processor_time(&self) -> Option<u64> {
         let new = || field(&self.read("cpu.stat")?, "usage_usec");
         new().or_else(|| Some(self.number("cpuacct.usage")? / 1_000))
     }
 
-    /// Share in use of the memory that it may have; none when it may have all. Files that are only kept for the next
-    /// reader give way to whoever needs memory.
+    /// Returns memory usage as a fraction of the limit, excluding reclaimable page cache, or `None` without a
+    /// limit.
     fn memory(&self) -> Option<f64> {
         let most = self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))?;
         let used = self.number("memory.current").or_else(|| self.number("memory.usage_in_bytes"))?;
         let stat = self.read("memory.stat").unwrap_or_default();
         let kept = field(&stat, "total_inactive_file").or_else(|| field(&stat, "inactive_file"));
-        // the old way to say that there is no bound
+        // cgroup v1 reports "unlimited" as a huge number.
         let is_bound = (1..1 << 60).contains(&most);
         is_bound.then(|| (count(used.saturating_sub(kept.unwrap_or_default())) / count(most)).min(1.0))
     }
 }
 
-/// The number behind `name` at the beginning of a line.
+/// Parses the number on the line that starts with `name`.
 fn field(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix([' ', ':']))?;
     line.split_whitespace().next()?.parse().ok()
@@ -132,40 +132,40 @@ fn memory(text: &str) -> f64 {
     }
 }
 
-/// What this process uses; none where the system does not say.
+/// Resource usage of this process. Unavailable values are `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Process {
-    /// resident memory, bytes
+    /// Resident memory in bytes.
     pub resident: Option<u64>,
-    /// virtual memory, bytes
+    /// Virtual memory in bytes.
     pub reserved: Option<u64>,
-    /// time on processors, seconds
+    /// CPU time in seconds.
     pub cpu: Option<f64>,
-    /// open file descriptors
+    /// Number of open file descriptors.
     pub files: Option<usize>,
-    /// most that may be open
+    /// File descriptor limit.
     pub most_files: Option<u64>,
-    /// start, seconds since the Unix epoch
+    /// Start time in seconds since the Unix epoch.
     pub started: Option<f64>,
 }
 
-/// What this process uses now. Looks at every open file: not for a thread that others wait for.
+/// Returns the current resource usage. Lists all open descriptors, so avoid it on latency-sensitive threads.
 pub fn process() -> Process {
     let text = |path| fs::read_to_string(path).unwrap_or_default();
     let used = used(&text("/proc/self/stat"), &text("/proc/stat"));
-    // the folder that is being read is open, too
+    // Exclude the descriptor of the directory being read.
     let files = fs::read_dir("/proc/self/fd").ok().map(|files| files.count().saturating_sub(1));
     Process { files, most_files: getrlimit(Resource::Nofile).current, ..used }
 }
 
-/// Source: proc_pid_stat(5); fields are counted behind the name, which may have spaces in it.
+/// Parses proc_pid_stat(5). Fields are counted from the end of the command name, which may contain spaces.
 fn used(own: &str, machine: &str) -> Process {
     let fields: Vec<&str> = own.rsplit_once(") ").map_or("", |(_, rest)| rest).split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
     let boot = machine.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<u64>().ok());
     #[allow(clippy::cast_precision_loss, reason = "a process runs for less than 2^52 ticks")]
     let seconds = |ticks: u64| ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
-    #[allow(clippy::cast_precision_loss, reason = "the same for seconds since 1970")]
+    #[allow(clippy::cast_precision_loss, reason = "Unix time in seconds is below 2^52")]
     let started = boot.zip(field(22)).map(|(boot, ticks)| boot as f64 + seconds(ticks));
     Process {
         resident: field(24).map(|pages| pages.saturating_mul(rustix::param::page_size() as u64)),

@@ -1,13 +1,13 @@
-//! The member list as operators and other nodes are shown it.
+//! Cluster members as reported to operators and other nodes.
 
 pub use muster_core::cluster::MemberState;
 use muster_core::cluster::NodeId;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// From the main port down to the one that Nacos shows for Raft. Source: Nacos `MemberUtil`.
+/// Distance below the main port of the Raft port that Nacos reports. Source: Nacos `MemberUtil`.
 const RAFT_OFFSET: u16 = 1_000;
-/// From a member's main port to the one that other members use. Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
+/// Offset of the cluster port from the main port. Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
 pub const PORT_OFFSET: u16 = 1_001;
 
 /// One server of the cluster.
@@ -16,21 +16,21 @@ pub const PORT_OFFSET: u16 = 1_001;
 pub struct Member {
     /// IP address or host name
     pub ip: String,
-    /// main port
+    /// Main port.
     pub port: u16,
-    /// how it is doing
+    /// Liveness state.
     pub state: MemberState,
-    /// free key/value pairs: `version`, `raftPort` …
+    /// Arbitrary metadata, such as `version` and `raftPort`.
     pub extend_info: BTreeMap<String, serde_json::Value>,
     /// `ip:port`
     pub address: String,
-    /// reports to it that failed in a row
+    /// Number of consecutive failed reports to this member.
     pub fail_access_cnt: u32,
-    /// what it can do
+    /// Supported features.
     pub abilities: serde_json::Value,
-    /// whether it reports over gRPC
+    /// Whether it reports over gRPC.
     pub grpc_report_enabled: bool,
-    /// who it is, once it was reached; not shown: clients know members by their addresses
+    /// Node id, known after the first contact. Not serialized: clients identify members by address.
     #[serde(skip)]
     pub id: Option<NodeId>,
 }

@@ -1,20 +1,20 @@
-//! Texts that nobody is to see, and where they come from.
+//! Secret strings and their sources.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A text that shows nowhere.
+/// A string that is redacted in `Debug` and `Display` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Arc<str>);
 
 impl Secret {
-    /// Hides `text`.
+    /// Wraps `text`.
     pub fn new(text: &str) -> Self {
         Self(text.into())
     }
 
-    /// The text itself, for whoever really needs it.
+    /// Returns the secret value.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -32,7 +32,7 @@ impl fmt::Display for Secret {
     }
 }
 
-/// What people try first, because it is in manuals, images and settings that others have copied.
+/// Secrets that appear in manuals, images and commonly copied settings.
 const SAMPLES: [&str; 10] = [
     "nacos",
     "admin",
@@ -46,18 +46,18 @@ const SAMPLES: [&str; 10] = [
     // Nacos's manual, for `nacos.core.auth.plugin.nacos.token.secret.key`
     "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=",
 ];
-/// How the secret begins that was in the settings of Nacos until 2.2.0, and those that were made from it.
+/// Prefix of the default secret that Nacos shipped until 2.2.0, and of its variations.
 const SHIPPED: &str = "SecretKey0123456789";
 
-/// Whether everybody knows this secret.
+/// Returns whether `text` is a publicly known secret.
 pub fn is_sample(text: &str) -> bool {
     text.starts_with(SHIPPED) || SAMPLES.iter().any(|sample| text.eq_ignore_ascii_case(sample))
 }
 
-/// Where a secret comes from. Shows no value, ever.
+/// Source of a secret. Its `Debug` output never contains the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretSource {
-    /// Written into the settings.
+    /// A literal in the settings.
     Value(Secret),
     /// The content of a file, without the newline at its end.
     File(PathBuf),
@@ -65,7 +65,7 @@ pub enum SecretSource {
     Variable(String),
 }
 
-/// One variable of the environment of this process.
+/// Returns an environment variable, if it is set and valid UTF-8.
 pub fn variable(name: &str) -> Option<String> {
     std::env::var_os(name)?.into_string().ok()
 }

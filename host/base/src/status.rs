@@ -1,6 +1,8 @@
-//! What this node says of itself: whether it serves, and what an operator put in its place; whether its durable data
-//! are those of the group; whether durable writes are possible. Health routes, metrics and `muster status` read it here.
-//! Whether the process lives depends on none of it: who restarts a node that waits for others makes it worse.
+//! Node status for the health routes, metrics and `muster status`: whether the node is serving (or an
+//! operator's override), whether its durable data are current, and whether it can write.
+//!
+//! Liveness depends on none of this: restarting a node that is waiting for other members only makes things
+//! worse.
 
 use arc_swap::ArcSwapOption;
 use muster_core::switches::Switches;
@@ -11,17 +13,17 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// The status of a node. Source: Nacos `ServerStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// still loading
+    /// Still loading.
     Starting,
-    /// serving
+    /// Serving.
     Up,
-    /// refusing naming requests
+    /// Refusing naming requests.
     Down,
-    /// refusing naming requests on an operator's word
+    /// Refusing naming requests at an operator's request.
     Paused,
-    /// only changes
+    /// Accepting only writes.
     WriteOnly,
-    /// only reads
+    /// Accepting only reads.
     ReadOnly,
 }
 
@@ -29,7 +31,7 @@ const ALL: [Status; 6] =
     [Status::Starting, Status::Up, Status::Down, Status::Paused, Status::WriteOnly, Status::ReadOnly];
 
 impl Status {
-    /// Nacos's word for it.
+    /// Returns the name that Nacos uses.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Starting => "STARTING",
@@ -46,69 +48,69 @@ impl Status {
     }
 }
 
-/// What a node that is not ready says. Source: Nacos `NamingReadinessCheck`.
+/// Source: Nacos `NamingReadinessCheck`.
 const UNREADY: &str = "naming not in readiness";
 
-/// Something that is so, or is not for a reason. It is so until somebody says otherwise.
+/// A condition that is either met (the default) or failed with a reason.
 #[derive(Debug, Default)]
 pub struct Fact(ArcSwapOption<String>);
 
 impl Fact {
-    /// It is so.
+    /// Marks the condition as met.
     pub fn holds(&self) {
         self.0.store(None);
     }
 
-    /// It is not so; operators read `reason`.
+    /// Marks the condition as failed. `reason` is shown to operators.
     pub fn fails(&self, reason: impl Into<String>) {
         self.0.store(Some(Arc::new(reason.into())));
     }
 
-    /// Why it is not so; none when it is.
+    /// Returns the failure reason, if any.
     pub fn failure(&self) -> Option<Arc<String>> {
         self.0.load_full()
     }
 }
 
-/// The status of this node, shared between whoever knows it and the front ends.
+/// The status of this node, shared with the front ends.
 #[derive(Debug, Default)]
 pub struct NodeStatus {
     computed: AtomicU8,
     reason: ArcSwapOption<String>,
-    /// the durable data are complete and intact, though perhaps not the newest; without this the front ends refuse every request
-    /// that needs them
+    /// The durable data are complete and intact, though possibly stale. Otherwise the front ends reject
+    /// requests that need them.
     pub data_loaded: Fact,
-    /// the durable data have been up to date once since this start
+    /// The durable data have been up to date at least once since startup.
     pub data_current: Fact,
-    /// durable writes are possible now
+    /// Durable writes are possible now.
     pub writes_possible: Fact,
 }
 
 impl NodeStatus {
-    /// Sets what the node computed of itself; `reason` says why it does not serve.
+    /// Sets the computed status, with the `reason` for not serving.
     pub fn set(&self, status: Status, reason: Option<String>) {
         let index = ALL.iter().position(|one| *one == status).unwrap_or_default();
         self.reason.store(reason.map(Arc::new));
         self.computed.store(u8::try_from(index).unwrap_or_default(), Ordering::Release);
     }
 
-    /// What the node computed of itself: `STARTING` until it was set (N188).
+    /// Returns the computed status, initially `STARTING` (N188).
     pub fn computed(&self) -> Status {
         ALL[usize::from(self.computed.load(Ordering::Acquire))]
     }
 
-    /// What counts: the operator's word, else the node's own.
+    /// Returns the operator's override if there is one, otherwise the computed status.
     pub fn effective(&self, switches: &Switches) -> Status {
         let given = switches.overridden_server_status.as_deref().and_then(Status::of_word);
         given.unwrap_or_else(|| self.computed())
     }
 
-    /// Why the node does not serve, when that is known.
+    /// Returns the reason for not serving, if known.
     pub fn reason(&self) -> Option<Arc<String>> {
         self.reason.load_full()
     }
 
-    /// What readiness answers for a node that is not to be sent clients; none when it is.
+    /// Returns the readiness error, or `None` if the node is ready for clients.
     pub fn unready(&self) -> Option<String> {
         if self.computed() != Status::Up {
             return Some(UNREADY.to_owned());
@@ -116,13 +118,13 @@ impl NodeStatus {
         self.data_current.failure().map(|why| format!("{UNREADY}: {why}"))
     }
 
-    /// The error for a request that needs durable data; none while they are loaded.
+    /// Returns the error for requests that need durable data, or `None` if the data are loaded.
     pub fn not_loaded(&self) -> Option<String> {
         let why = self.data_loaded.failure()?;
         Some(format!("the durable data of this node are not loaded: {why}. Ask another member"))
     }
 
-    /// All of it for operators: each fact as `{"ok":BOOL,"reason":TEXT}`.
+    /// Returns the status for operators, with each condition as `{"ok":BOOL,"reason":TEXT}`.
     pub fn shown(&self) -> Value {
         let fact = |failure: Option<&str>| json!({"ok": failure.is_none(), "reason": failure});
         let of = |one: &Fact| fact(one.failure().as_deref().map(String::as_str));

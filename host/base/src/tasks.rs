@@ -1,5 +1,5 @@
-//! The only place that spawns. A task has a name and a span; when one fails or panics the node shuts down; when
-//! the node shuts down, the tasks of one stage after the other are told and waited for.
+//! Task supervision; all tasks are spawned here. Each has a name and a span. An error or panic shuts the node
+//! down. On shutdown, tasks are stopped and awaited stage by stage.
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -15,24 +15,24 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
-/// Why a task ended early, which is why the node ends.
+/// A task's error, which shuts the node down.
 pub type TaskError = Box<dyn std::error::Error + Send + Sync>;
-/// How a task ends.
+/// The result of a task.
 pub type TaskResult = Result<(), TaskError>;
 
 /// The failure of a task.
 #[derive(Debug, thiserror::Error)]
 #[error("task {name} failed: {source}")]
 pub struct Failed {
-    /// the task
+    /// Name of the task.
     pub name: &'static str,
-    /// what it answered, or the text of its panic
+    /// The returned error or the panic message.
     pub source: TaskError,
 }
 
-/// Tasks that did not end when they were told to.
+/// Tasks that did not stop before the shutdown deadline.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("still running when the grace was over: {0}")]
+#[error("tasks still running after the shutdown timeout: {0}")]
 pub struct Unfinished(pub String);
 
 /// Spawns the tasks of one stage. Cheap to clone.
@@ -45,7 +45,7 @@ pub struct Tasks {
     node: Arc<NodeFate>,
 }
 
-/// What all stages share.
+/// State shared by all stages.
 #[derive(Default)]
 struct NodeFate {
     failed: CancellationToken,
@@ -65,12 +65,12 @@ impl Default for Tasks {
 }
 
 impl Tasks {
-    /// The first stage of a node.
+    /// Creates the first stage of a node.
     pub fn new() -> Self {
         Self::with(Arc::default())
     }
 
-    /// Another stage of the same node: it is stopped by itself, its failures end the same node.
+    /// Creates another stage. It is stopped separately, but its failures shut down the same node.
     pub fn stage(&self) -> Self {
         Self::with(Arc::clone(&self.node))
     }
@@ -85,7 +85,7 @@ impl Tasks {
         }
     }
 
-    /// Runs what `task` makes of the token that tells it to stop.
+    /// Spawns the future that `task` creates from the stop token.
     pub fn spawn<F, Fut>(&self, name: &'static str, task: F)
     where
         F: FnOnce(CancellationToken) -> Fut,
@@ -94,7 +94,7 @@ impl Tasks {
         self.spawn_on(name, &Handle::current(), task);
     }
 
-    /// The same, on the threads of another runtime.
+    /// Like [`spawn`](Self::spawn), on another runtime.
     pub fn spawn_on<F, Fut>(&self, name: &'static str, runtime: &Handle, task: F)
     where
         F: FnOnce(CancellationToken) -> Fut,
@@ -103,7 +103,7 @@ impl Tasks {
         self.spawn_boxed(name, runtime, Box::pin(task(self.stop.clone())));
     }
 
-    /// One function for all tasks: tokio's part of each would otherwise be compiled as often as there are tasks.
+    /// Not generic, so that tokio's task machinery is compiled once instead of per task.
     fn spawn_boxed(&self, name: &'static str, runtime: &Handle, task: BoxFuture<'static, TaskResult>) {
         let future = AssertUnwindSafe(task).catch_unwind();
         let (abort, node) = (self.abort.clone(), Arc::clone(&self.node));
@@ -122,7 +122,7 @@ impl Tasks {
         drop(self.tracker.spawn_on(run.instrument(span), runtime));
     }
 
-    /// The token that tells the tasks of this stage to stop.
+    /// Returns the token that is cancelled when this stage stops.
     pub fn stop_token(&self) -> CancellationToken {
         self.stop.clone()
     }
@@ -132,15 +132,15 @@ impl Tasks {
         self.node.failed.cancelled().await;
     }
 
-    /// The first failure, once.
+    /// Takes the first failure.
     pub fn take_failure(&self) -> Option<Failed> {
         lock(&self.node.first).take()
     }
 
-    /// Tells the tasks of this stage to stop and waits for them until `deadline`; then drops the rest.
+    /// Stops the tasks of this stage, waits for them until `deadline`, then aborts the rest.
     ///
     /// # Errors
-    /// Names those that had to be dropped.
+    /// Returns the names of the aborted tasks.
     pub async fn drain(&self, deadline: Instant) -> Result<(), Unfinished> {
         self.stop.cancel();
         self.tracker.close();
@@ -161,13 +161,13 @@ impl Tasks {
 
 impl NodeFate {
     fn fail(&self, failed: Failed) {
-        tracing::error!(task = failed.name, error = %failed.source, "a task failed; the node ends");
+        tracing::error!(task = failed.name, error = %failed.source, "task failed; shutting down");
         lock(&self.first).get_or_insert(failed);
         self.failed.cancel();
     }
 }
 
-/// Counts a task as running for as long as it lives.
+/// Counts a task as running until dropped.
 struct Counted(&'static str, Arc<Mutex<BTreeMap<&'static str, usize>>>);
 
 impl Counted {

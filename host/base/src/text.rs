@@ -1,9 +1,9 @@
-//! Text as people save it. Editors and shells of Windows put a byte-order mark before it, or write UTF-16.
+//! Decodes text with a byte-order mark, as Windows editors and shells write it in UTF-8 or UTF-16.
 
 use std::borrow::Cow;
 
-/// `bytes` as UTF-8 without a mark, when they begin with a byte-order mark; else as they are. Of UTF-16 that is broken
-/// nothing is guessed: it stays, and is no UTF-8 to whoever reads it.
+/// Converts `bytes` to UTF-8 without a byte-order mark if they start with one. Other input, including
+/// malformed UTF-16, is returned unchanged.
 pub fn unmarked(bytes: &[u8]) -> Cow<'_, [u8]> {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, []) = rest.as_chunks() else { return None };

@@ -1,23 +1,22 @@
-//! The settings that say whose plugins a node accepts. `muster-trust` verifies signatures against them.
+//! Plugin trust settings, against which `muster-trust` verifies signatures.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::fmt;
 use std::str::FromStr;
 
-/// Before every public key, and every signature's key.
+/// Prefix of every public key, including those in signatures.
 const SCHEME: &str = "ed25519:";
-/// Characters of the longest name of a key.
 const MAX_NAME: usize = 64;
 
-/// What becomes of a plugin that nobody signed who is trusted.
+/// Policy for plugins without a trusted signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsigned {
-    /// It is refused.
+    /// Reject the plugin.
     Deny,
-    /// It is taken, and the log says so.
+    /// Accept it and log a warning.
     Warn,
-    /// It is taken. Only a node that is alone may, and only what lies in its own folder.
+    /// Accept it. Only on a standalone node, and only from its plugin directory.
     Allow,
 }
 
@@ -37,10 +36,10 @@ impl fmt::Debug for PublicKey {
     }
 }
 
-/// A text that is no public key.
+/// Error for a malformed public key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a public key is written \"ed25519:\" and 44 characters of base64, as `muster plugin keygen` prints it"
+    "a public key must be \"ed25519:\" and 44 characters of base64, as printed by `muster plugin keygen`"
 )]
 pub struct KeyError;
 
@@ -53,12 +52,12 @@ impl FromStr for PublicKey {
     }
 }
 
-/// A public key that an operator trusts, with what they call it: `ed25519:BASE64 name`.
+/// A trusted public key with its name: `ed25519:BASE64 name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustKey {
-    /// the key
+    /// The key.
     pub key: PublicKey,
-    /// what it is called; may be empty
+    /// Display name; may be empty.
     pub name: String,
 }
 

@@ -1,4 +1,4 @@
-//! Parsers for argument values that several commands take.
+//! Argument parsers shared by several commands.
 
 use muster_core::plugin;
 use muster_settings::duration;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 pub(super) fn deadline(text: &str) -> Result<Duration, String> {
-    duration(text).filter(|time| !time.is_zero()).ok_or_else(|| "a duration such as 500ms or 3s".into())
+    duration(text).filter(|time| !time.is_zero()).ok_or_else(|| "expected a duration such as 500ms or 3s".into())
 }
 
 pub(super) fn target(text: &str) -> Option<(String, u16)> {
@@ -16,10 +16,10 @@ pub(super) fn target(text: &str) -> Option<(String, u16)> {
     (!address.is_empty()).then(|| (address.to_owned(), port))
 }
 
-/// The settings as plugins get them: numbers and truth values in their JSON form, nested JSON as compact text.
+/// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.
 pub(super) fn flattened(text: &str) -> Result<plugin::Settings, String> {
     let value: Value =
-        serde_json::from_str(text).map_err(|error| format!("--settings is not JSON: {error}"))?;
+        serde_json::from_str(text).map_err(|error| format!("--settings is not valid JSON: {error}"))?;
     let Value::Object(object) = value else { return Err("--settings must be a JSON object".into()) };
     let flat = |value: Value| match value {
         Value::String(text) => text,

@@ -10,15 +10,15 @@ use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-/// Progress is told as often as so many bytes have come.
+/// Bytes between progress messages.
 const TELL_EVERY: u64 = 256 << 20;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Backup {
     #[command(flatten)]
     server: Server,
-    /// Where to write it; what is there is replaced when the new backup is complete. `-` is standard output, as without
-    /// it where that is no terminal: then the exit code says whether it is complete
+    /// Output file, replaced only when the new backup is complete. `-` is standard output (the default when
+    /// it is not a terminal); check the exit code to see whether the backup is complete
     #[arg(long, value_name = "FILE|-")]
     out: Option<PathBuf>,
 }
@@ -27,7 +27,7 @@ pub(super) fn run(backup: &Backup) -> Result<u8, Failure> {
     let failed = |why: String| Failure::new(exit::FAILED, why);
     let proof = match &backup.out {
         None if io::stdout().is_terminal() => {
-            return Err(Failure::new(exit::USAGE, "where to? --out FILE, or --out - for standard output"));
+            return Err(Failure::new(exit::USAGE, "no output given: pass --out FILE, or --out - for standard output"));
         }
         Some(path) if path != Path::new("-") => {
             let mut out = create(path).map_err(|error| Failure::new(exit::USAGE, of(path, &error)))?;
@@ -42,7 +42,7 @@ pub(super) fn run(backup: &Backup) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Writes what comes, and makes sure that it is all.
+/// Streams the backup to `out` and verifies that it is complete.
 fn fetch(server: &Server, out: &mut dyn Write) -> Result<Proof, String> {
     let (mut follower, mut bytes) = (Follower::default(), 0);
     let mut take = |portion: &[u8]| {
@@ -63,7 +63,7 @@ fn fetch(server: &Server, out: &mut dyn Write) -> Result<Proof, String> {
 /// Starts the file that replaces `path`. A symbolic link is followed, and a device is never replaced.
 fn create(path: &Path) -> io::Result<AtomicFile> {
     match fs::canonicalize(path) {
-        Ok(found) if !found.is_file() => Err(io::Error::other("is there, and is no file")),
+        Ok(found) if !found.is_file() => Err(io::Error::other("exists and is not a regular file")),
         Ok(found) => AtomicFile::create(&found, PRIVATE),
         Err(_) => AtomicFile::create(path, PRIVATE),
     }
@@ -73,7 +73,7 @@ pub(super) fn of(path: &Path, error: &io::Error) -> String {
     format!("{}: {error}", path.display())
 }
 
-/// What is in a backup, for people.
+/// Describes the log position and origin of a backup.
 pub(super) fn position(head: &Head) -> String {
     let Head { taken, node, group, index, .. } = head;
     let index = index
@@ -82,7 +82,7 @@ pub(super) fn position(head: &Head) -> String {
     format!("{index} of group {group}, taken on {} from node {node}", date(*taken))
 }
 
-/// `2026-01-31 23:59:59 UTC`, of milliseconds since the Unix epoch.
+/// Formats milliseconds since the Unix epoch as `2026-01-31 23:59:59 UTC`.
 pub(super) fn date(millis: u64) -> String {
     format_utc(Millis(millis), "%F %T UTC")
 }

@@ -1,4 +1,4 @@
-//! `muster check-config`: everything that can be judged without opening a port or writing a file.
+//! `muster check-config`: validates the settings without opening a port or writing a file.
 
 use super::{Failure, exit, print_line, runtime};
 use muster_registry::filters::Filters;
@@ -11,7 +11,7 @@ use muster_settings::Settings;
 use muster_wasm::{HostOptions, PluginHost};
 use std::path::Path;
 
-/// What is wrong, a line or more each.
+/// Collected error messages.
 #[derive(Default)]
 struct Mistakes(Vec<String>);
 
@@ -39,13 +39,13 @@ pub(super) fn run(file: &Path) -> Result<u8, Failure> {
     if !mistakes.0.is_empty() {
         return Err(Failure::new(exit::USAGE, mistakes.0.join("\n")));
     }
-    print_line(&format!("{}: good", file.display()));
+    print_line(&format!("{}: valid", file.display()));
     Ok(exit::OK)
 }
 
-/// The plugins, and what is made of them; the latter only where everything that it takes is good.
+/// Validates the plugins, then the filters and member lookup if the plugins and secrets loaded.
 async fn judge_plugins(file: &Path, settings: &Settings, secrets: Option<Secrets>, mistakes: &mut Mistakes) {
-    // Compiled anew: the node's own cache is not ours to write to.
+    // Compile without a cache: this command must not write to the node's.
     let options = HostOptions { cache_dir: None, ..plugins::host_options(settings) };
     let Some(host) = mistakes.note(PluginHost::new(options)) else { return };
     let Some(Selection { components, passed_over, .. }) = mistakes.note(Selection::of(settings)) else {
@@ -53,7 +53,7 @@ async fn judge_plugins(file: &Path, settings: &Settings, secrets: Option<Secrets
     };
     for unused in passed_over {
         print_line(&format!(
-            "{}: warning: a node starts without this file: {}",
+            "{}: warning: the node will skip this file: {}",
             file.display(),
             unused.error
         ));

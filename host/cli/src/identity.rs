@@ -1,5 +1,4 @@
-//! Who the command line is to a node: a login that was kept, a key in the environment, or, on the node's own machine, who can read
-//! a file of the node's.
+//! CLI credentials: a stored login, a key from the environment, or the node's local key file.
 
 use http::{Method, Uri};
 use muster_access::files;
@@ -16,32 +15,32 @@ use std::io::{self, BufRead};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-/// Where a node says which file that is.
+/// API route that returns the path of the node's key file.
 pub(super) const FILE: &str = "/v3/admin/muster/access/file";
 
-/// See the module.
+/// The credentials that the CLI presents to a node.
 pub(super) enum Identity {
     Nobody,
-    /// a token or a key
+    /// A login token or API key.
     Token(Secret),
-    /// signs each request
+    /// The node's local key, used to sign each request.
     File(hmac::Key),
 }
 
 impl Identity {
-    /// What there is for this node: `MUSTER_TOKEN`, or what `muster login` kept.
+    /// Returns `MUSTER_TOKEN`, or else the token that `muster login` stored for this node.
     pub(super) fn of(server: &Uri) -> Self {
         let given = variable("MUSTER_TOKEN").filter(|token| !token.trim().is_empty());
         let kept = || Logins::read().ok()?.0.remove(&place(server)).map(|login| login.token);
         given.or_else(kept).map_or(Self::Nobody, |token| Self::Token(Secret::new(token.trim())))
     }
 
-    /// Who can read the file that the node names.
+    /// Reads the key file named in the node's response.
     pub(super) fn of_file(answer: &Value) -> Result<Self, String> {
-        let path = Path::new(answer["key"].as_str().ok_or("the node names no file")?);
+        let path = Path::new(answer["key"].as_str().ok_or("the node returned no key file path")?);
         let key = files::key(path);
         let why = |error: io::Error| {
-            format!("{}: {error}; run this as the user of the node, or `muster login`", path.display())
+            format!("{}: {error}; run this command as the user that runs the node, or use `muster login`", path.display())
         };
         key.map(Self::File).map_err(why)
     }
@@ -50,7 +49,7 @@ impl Identity {
         !matches!(self, Self::Nobody)
     }
 
-    /// The value of `Authorization`.
+    /// Returns the value of the `Authorization` header.
     pub(super) fn authorization(&self, method: &Method, target: &str, body: &[u8]) -> Option<String> {
         match self {
             Self::Nobody => None,
@@ -63,26 +62,25 @@ impl Identity {
     }
 }
 
-/// Whether it is this machine that is asked.
+/// Returns whether `server` is a loopback address.
 pub(super) fn is_local(server: &Uri) -> bool {
     let host = server.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
     host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// What a login is kept under.
+/// Returns the key under which a login for `server` is stored.
 fn place(server: &Uri) -> String {
     let scheme = server.scheme_str().unwrap_or("http");
     format!("{scheme}://{}", server.authority().map_or("", |authority| authority.as_str())).to_lowercase()
 }
 
-/// A login that was kept.
 #[derive(Serialize, Deserialize)]
 struct Login {
     user: String,
     token: String,
 }
 
-/// All of them, by node. The file is for its owner only.
+/// Stored logins by node. Only its owner can read the file.
 #[derive(Default, Serialize, Deserialize)]
 struct Logins(BTreeMap<String, Login>);
 
@@ -112,27 +110,27 @@ impl Logins {
     }
 }
 
-/// Keeps a login for the next commands. Answers where.
+/// Stores a login for later commands and returns the file's path.
 pub(super) fn keep(server: &Uri, user: &str, token: &str) -> Result<PathBuf, String> {
     let kept = Logins::read().and_then(|mut logins| {
         logins.0.insert(place(server), Login { user: user.to_owned(), token: token.to_owned() });
         logins.write()
     });
-    kept.map_err(|error| format!("the login cannot be kept: {error}"))
+    kept.map_err(|error| format!("cannot store the login: {error}"))
 }
 
-/// Forgets it. Answers whose it was.
+/// Removes the stored login and returns its user.
 pub(super) fn forget(server: &Uri) -> Result<Option<String>, String> {
     let forgotten = Logins::read().and_then(|mut logins| {
         let login = logins.0.remove(&place(server));
         logins.write()?;
         Ok(login.map(|login| login.user))
     });
-    forgotten.map_err(|error| format!("the login cannot be forgotten: {error}"))
+    forgotten.map_err(|error| format!("cannot remove the login: {error}"))
 }
 
-/// A password: asked for where there is a terminal, and the first line of standard input otherwise. Never an argument, which every
-/// user of the machine could read.
+/// Prompts for a password on a terminal, or reads the first line of standard input. Passwords are never
+/// arguments, which other local users could read.
 pub(super) fn password(prompt: &str) -> Result<Secret, String> {
     use std::io::IsTerminal;
     let read = if io::stdin().is_terminal() {
@@ -140,7 +138,7 @@ pub(super) fn password(prompt: &str) -> Result<Secret, String> {
     } else {
         first_line(io::stdin().lock())
     };
-    let text = read.map_err(|error| format!("no password: {error}"))?;
+    let text = read.map_err(|error| format!("cannot read the password: {error}"))?;
     let text = text.trim_end_matches(['\r', '\n']);
     if text.is_empty() { Err("no password was given".into()) } else { Ok(Secret::new(text)) }
 }

@@ -1,4 +1,4 @@
-//! The command line: what can be asked of `muster`, and with which exit code it answers.
+//! The `muster` command line: commands and exit codes.
 
 mod access;
 mod arguments;
@@ -29,40 +29,25 @@ use std::process::ExitCode;
 
 /// Exit codes, as `muster --help` lists them.
 pub mod exit {
-    /// All went well.
+    /// Success.
     pub const OK: u8 = 0;
-    /// Something went wrong while it ran; `status`, `raft doctor`: there are findings.
+    /// Runtime error, or `status` or `raft doctor` found problems.
     pub const FAILED: u8 = 1;
-    /// The command line or the settings are wrong. The same as clap's.
+    /// Invalid arguments or settings. Same as clap's usage error.
     pub const USAGE: u8 = 2;
     /// `probe run`: the verdict is failed or failed-now.
     pub const PROBE_FAILED: u8 = 3;
-    /// `probe run`: the check could not tell.
+    /// `probe run`: the verdict is inconclusive.
     pub const PROBE_INCONCLUSIVE: u8 = 4;
-    /// Told to stop a second time, so ended at once.
+    /// A second stop signal forced an immediate exit.
     pub const CUT_OFF: u8 = 130;
 }
 
-const EXIT_CODES: &str = "\
-Exit codes:
-  0    all went well; probe run: passed or warning
-  1    something went wrong while it ran; status, raft doctor: there are findings; explain: a member did not answer
-  2    the command line or the settings are wrong; raft, restore: the data directory cannot be used, or a node runs on it
-  3    probe run: failed or failed-now
-  4    probe run: inconclusive
-  130  told to stop a second time, ended at once
+const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
+ \n\
+ Environment:\n  MUSTER_CONFIG           settings file for serve\n  MUSTER_NAMESPACE        namespace for config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
 
-Environment:
-  MUSTER_CONFIG           the settings file of serve
-  MUSTER_NAMESPACE        the namespace of config
-  MUSTER_SERVER           the node that commands ask, over http://127.0.0.1:8848/nacos
-  MUSTER_TOKEN            who commands are to it: a key of `muster access key add`, over what `muster login` kept
-  MUSTER_CA               who issued its certificate, for https
-  MUSTER_CERT             a certificate and its key, where the node wants one
-  MUSTER_LOG              log level or directives, over log.level of the settings
-  MUSTER_SECTION__KEY     any setting, over the file: MUSTER_HTTP__BIND=0.0.0.0:8848";
-
-/// A service registry that speaks Nacos's protocols and checks health with WebAssembly components.
+/// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
 #[command(name = "muster", version, after_help = EXIT_CODES, max_term_width = 100)]
 pub struct Cli {
@@ -74,49 +59,50 @@ pub struct Cli {
 enum Command {
     /// Run a node
     ///
-    /// Prints one line on standard output when the node is ready, `muster ready http=IP:PORT udp=IP:PORT
-    /// grpc=IP:PORT`, and keeps it in DATA-DIR/muster.ready for as long as that is true. The log goes to standard
-    /// error. SIGTERM and SIGINT stop it: what was accepted is answered within http.grace. Another signal, more than
-    /// a second later, ends it at once. SIGHUP reads [log], [secrets], [grpc.tls] and [http.tls] again, with the
-    /// certificates.
+    /// When the node is ready, it prints `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT` on standard
+    /// output and keeps that line in DATA-DIR/muster.ready while it stays ready. Logs go to standard error.
+    /// SIGTERM and SIGINT start a graceful shutdown: accepted requests finish within http.shutdown-timeout. A
+    /// second signal, more than a second later, exits immediately. SIGHUP reloads [log], [secrets],
+    /// [grpc.tls] and [http.tls], including the certificates.
     Serve {
-        /// The settings; host/server/reference.toml documents every key
+        /// Settings file; host/server/reference.toml documents every key
         #[arg(long, value_name = "FILE", env = "MUSTER_CONFIG")]
         config: PathBuf,
     },
-    /// Check a settings file, and say all that is wrong with it
+    /// Validate a settings file and report all errors
     ///
-    /// Opens no port and changes no data. Reads the environment, the files of [secrets], [grpc.tls] and [http.tls] as
-    /// serve would, and loads the plugins that a start would load, installed ones included.
+    /// Opens no ports and changes no data. Reads the environment and the files of [secrets], [grpc.tls] and
+    /// [http.tls] as serve would, and loads the same plugins, including installed ones.
     CheckConfig {
-        /// The settings
+        /// Settings file
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Show a whole cluster at a glance, and say whether all is well
+    /// Show the status of the cluster and report problems
     ///
-    /// Asks one node, which asks the others: one row for each member, then what is wrong and what to do. LAG is what a
-    /// member lacks of the log, WRITES whether persistent instances can be registered through it. Exit code 0: all is well.
-    /// 1: it is not, or the node does not answer.
+    /// Queries all members through one node. Prints a row per member, then any problems and how to fix them.
+    /// LAG is the number of log entries that a member is behind; WRITES is whether it can register persistent
+    /// instances. Exits with 0 if the cluster is healthy, and 1 if it is not or the node does not respond.
     Status(status::Status),
-    /// Ask a running node why: why an instance is healthy or not, why a subscriber sees the list it sees
+    /// Explain an instance's health, a subscriber's list or a client's configuration
     Explain {
         #[command(subcommand)]
         command: explain::Command,
     },
-    /// Read, publish and search configurations, and take changes back
+    /// Read, publish, search and roll back configurations
     Config {
         #[command(subcommand)]
         command: config::Command,
     },
-    /// Log in to a node, for the commands that follow
+    /// Log in to a node and store the token for later commands
     ///
-    /// The password is asked for, or read from standard input. The login is kept in ~/.config/muster/logins.json, which only you
-    /// can read. On the machine of a node, its own user needs no login.
+    /// Prompts for the password or reads it from standard input. The token is stored in
+    /// ~/.config/muster/logins.json, which only you can read. On a node's machine, the user that runs the
+    /// node needs no login.
     Login(access::Login),
-    /// Forget a login
+    /// Remove the stored login for a node
     Logout(access::Logout),
-    /// Say who may do what: users, roles, keys for machines
+    /// Manage users, roles, permissions and API keys
     Access {
         #[command(subcommand)]
         command: access::Command,
@@ -127,50 +113,53 @@ enum Command {
     /// loses the oldest. Configurations
     /// have a history of their own, too, with their texts: `muster config history`.
     Audit(access::Audit),
-    /// Run a health check by hand
+    /// Run a health check manually
     Probe {
         #[command(subcommand)]
         command: probe::Command,
     },
-    /// Write, build, look at, try and test plugins
+    /// Develop, test, sign and manage plugins
     Plugin {
         #[command(subcommand)]
         command: plugin::Command,
     },
-    /// Write everything durable of a running node or cluster into a file
+    /// Back up all durable data of a running node or cluster
     ///
-    /// Configurations with their history and beta releases, namespaces, users, roles, keys, the audit log, quotas, persistent
-    /// instances, service metadata, overlays, switches and installed plugins, as they are at one moment, with every write that
-    /// was acknowledged before the command began. Any member may be asked; it goes on taking writes meanwhile. Every row is
-    /// verified as it is read. The file appears when it is complete and on the disk; only its owner can read it. It is JSON,
-    /// one object a line, and ends with a digest, so that `muster restore` notices whatever is missing or changed.
+    /// Takes a consistent snapshot of configurations with their history and beta releases, namespaces, users,
+    /// roles, keys, the audit log, quotas, persistent instances, service metadata, overlays, switches and
+    /// installed plugins. It includes every write acknowledged before the command started. You can back up
+    /// through any member; it keeps accepting writes. Every row is verified as it is read. The file appears
+    /// only when it is complete and on disk, and only its owner can read it. It holds one JSON object per
+    /// line and ends with a digest, so `muster restore` detects missing or changed data.
     ///
-    /// Treat a backup as a secret: it holds the content of every configuration, also of deleted ones in the history, the hashes
-    /// of all passwords and keys, and passwords written into the settings of a health check instead of secret:NAME. It does not
-    /// hold ephemeral instances, the settings of the nodes, or what [secrets] names.
+    /// Treat a backup as a secret: it holds the content of every configuration, including deleted ones in the
+    /// history, the hashes of all passwords and keys, and passwords written into health check settings
+    /// instead of secret:NAME. It does not hold ephemeral instances, node settings, or the values of
+    /// [secrets].
     ///
-    /// Once there is an administrator, the command needs a login or a key in MUSTER_TOKEN with the permission backups/*=r,
-    /// unless the node's own user runs it on the node's machine.
+    /// Once there is an administrator, the command needs a login or a key in MUSTER_TOKEN with the permission
+    /// backups/*=r, unless the node's own user runs it on the node's machine.
     Backup(backup::Backup),
-    /// Make the data directory of a new node or cluster of a backup
+    /// Restore a backup into the data directory of a new node or cluster
     ///
-    /// Reads what `muster backup` or `muster raft export` wrote. The directory must be empty or missing. The new node is the
-    /// only member of a new Raft group: to nodes of the old cluster it is a stranger, and both may run at the same time.
-    /// Start it; the other members of the new cluster start with empty data directories, and get everything from it.
+    /// Reads the output of `muster backup` or `muster raft export`. The directory must be empty or missing.
+    /// The restored node is the only member of a new Raft group, independent of the old cluster; both may run
+    /// at the same time. Start it, then start the other members with empty data directories: they replicate
+    /// all data from it.
     ///
-    /// Users, passwords and keys are restored; logins are not, so everybody logs in again.
+    /// Users, passwords and keys are restored. Login tokens are not, so users must log in again.
     ///
-    /// A backup that is damaged or not complete is refused, and nothing is left in the directory. Run it as the user that
-    /// the node runs as.
+    /// A corrupt or incomplete backup is rejected and leaves the directory empty. Run this command as the
+    /// user that runs the node.
     Restore(restore::Restore),
-    /// Look after the durable data: of a running node, and of a stopped one
+    /// Inspect and repair the Raft group and its durable data
     Raft {
         #[command(subcommand)]
         command: raft::Command,
     },
 }
 
-/// Why a command failed, with its exit code.
+/// A command's error message and exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
     code: u8,
@@ -191,7 +180,8 @@ impl Failure {
     }
 }
 
-/// Does what the command line says. While a node runs, `give_back` is called each second: it gives back memory that nothing uses.
+/// Runs the command. While a node runs, `release_memory` is called every second to return unused memory to
+/// the system.
 pub fn run(cli: Cli, give_back: fn()) -> ExitCode {
     if matches!(cli.command, Command::Serve { .. } | Command::Restore(_) | Command::Raft { .. }) {
         // Every file that these commands create may hold users' data.
@@ -245,11 +235,11 @@ pub(crate) fn escaped(value: &Value) -> Value {
     }
 }
 
-/// A runtime for commands that are over soon.
+/// A single-threaded runtime for short-lived commands.
 pub(crate) struct Runtime(tokio::runtime::Runtime);
 
 impl Runtime {
-    /// Runs `work` to its end. In a box: the runtime would be compiled again for each command.
+    /// Runs `work` to completion. Boxing it avoids monomorphizing the runtime for each command.
     pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
         let work: Pin<Box<dyn Future<Output = T> + '_>> = Box::pin(work);
         self.0.block_on(work)

@@ -1,10 +1,10 @@
-//! The `muster` program: arguments in, exit code out.
+//! Entry point of the `muster` binary.
 
 use clap::Parser;
 use std::process::ExitCode;
 
-/// Instances are many small pieces, made on one thread and freed on another. The system's allocator took a sixth of
-/// the CPU time of a registration for that (`tests/bench`).
+/// Instances are many small allocations, made on one thread and freed on another. The system allocator spent
+/// a sixth of a registration's CPU time on them (`tests/bench`).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -12,10 +12,10 @@ fn main() -> ExitCode {
     muster_cli::run(muster_cli::Cli::parse(), give_back)
 }
 
-/// Gives to the system what nothing used for a second. The allocator does so when somebody asks it for memory, and a node that
-/// has nothing to do asks for none: it kept what a start or many instances had taken.
+/// Returns memory that has been unused for a second to the system. mimalloc only does this while allocating,
+/// so an idle node would keep its peak usage.
 fn give_back() {
-    #[expect(unsafe_code, reason = "the allocator's own function, for which it names no conditions")]
+    #[expect(unsafe_code, reason = "mi_collect has no documented preconditions")]
     unsafe {
         libmimalloc_sys::mi_collect(false);
     }

@@ -1,4 +1,4 @@
-//! Asks a running node over its admin API.
+//! Client for a node's admin API.
 
 use super::identity::{self, Identity};
 use super::print_line;
@@ -16,21 +16,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Longest wait for an answer.
+/// Timeout for a request.
 const MOST: Duration = Duration::from_secs(30);
-/// The same where the node has a reason to wait, as for a change.
+/// Timeout for a request that the node may hold, such as a long poll.
 const LONGEST: Duration = Duration::from_secs(45);
-/// The same where it takes in a file.
+/// Timeout for a file upload.
 const OF_A_FILE: Duration = Duration::from_secs(660);
-/// Longest answer, bytes.
+/// Maximum response size.
 const MOST_BYTES: usize = 64 << 20;
-/// Where a node has its API unless told otherwise.
+/// Context path used when the URL has none.
 const CONTEXT: &str = "/nacos";
 
-/// The node of a command line.
+/// Connection options for a node.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Server {
-    /// The node: http://HOST:PORT or https://HOST:PORT, with its http.context-path where that is not /nacos
+    /// URL of the node: http://HOST:PORT or https://HOST:PORT, plus its http.context-path if that is not
+    /// /nacos
     #[arg(
         long = "server",
         value_name = "URL",
@@ -38,42 +39,43 @@ pub(super) struct Server {
         default_value = "http://127.0.0.1:8848/nacos"
     )]
     pub(super) url: Uri,
-    /// PEM file with who issued the certificate of the node, where that is no public authority
+    /// PEM file with the CA certificate, if the node's certificate is not from a public CA
     #[arg(long = "ca", value_name = "FILE", env = "MUSTER_CA")]
     ca: Option<PathBuf>,
-    /// PEM file with a certificate and its key, for a node that lets nobody in without
+    /// PEM file with a client certificate and its key, for mutual TLS
     #[arg(long = "cert", value_name = "FILE", env = "MUSTER_CERT")]
     cert: Option<PathBuf>,
 }
 
 impl Server {
-    /// Another node, reached in the same way.
+    /// Returns a client for another node with the same TLS options.
     pub(super) fn at(&self, url: Uri) -> Self {
         Self { url, ..self.clone() }
     }
 
-    /// What the node answers under `data`. `path` begins behind the context path and may have a query.
+    /// Sends a request and returns the response's `data`. `path` is relative to the context path and may have
+    /// a query.
     ///
     /// # Errors
-    /// Why there is no answer, or what the node says is wrong, for people.
+    /// Returns a user-facing message if the request fails or the node reports an error.
     pub(super) async fn ask(&self, method: Method, path: &str, body: Bytes) -> Result<Value, String> {
         let sent = Sent { body, kind: "application/wasm".into(), ..Sent::default() };
         self.send(method, path, sent).await
     }
 
-    /// What the node answers under `data` to a file in a body of the type `kind`, which may take minutes.
+    /// Uploads a file and returns the response's `data`. This may take minutes.
     ///
     /// # Errors
-    /// As [`Server::ask`].
+    /// See [`Server::ask`].
     pub(super) async fn post_file(&self, path: &str, kind: &str, body: Bytes) -> Result<Value, String> {
         let sent = Sent { body, kind: kind.to_owned(), headers: Vec::new(), is_file: true };
         self.send(Method::POST, path, sent).await
     }
 
-    /// What the node answers to a form, as `read` reads it. There is no deadline: `read` and the node have theirs.
+    /// Posts a form and passes the response to `read`. Reading the body has no timeout of its own.
     ///
     /// # Errors
-    /// As [`Server::ask`], and those of `read`.
+    /// See [`Server::ask`]. Also returns the errors of `read`.
     pub(super) async fn post_form<T>(
         &self,
         path: &str,
@@ -90,10 +92,10 @@ impl Server {
         exchange(self, Method::POST, path, sent, read).await.map_err(|why| format!("{}: {why}", self.url))
     }
 
-    /// What the node answers under `data` to a form, whichever the method.
+    /// Sends a form with any method and returns the response's `data`.
     ///
     /// # Errors
-    /// As [`Server::ask`].
+    /// See [`Server::ask`].
     pub(super) async fn send_form(&self, method: Method, path: &str, form: String) -> Result<Value, String> {
         if method == Method::GET {
             return self.send(method, &format!("{path}?{form}"), Sent::default()).await;
@@ -102,10 +104,10 @@ impl Server {
         self.send(method, path, Sent { body: form.into(), kind, ..Sent::default() }).await
     }
 
-    /// What the node answers to a login, which has no envelope.
+    /// Logs in and returns the response, which has no envelope.
     ///
     /// # Errors
-    /// As [`Server::ask`].
+    /// See [`Server::ask`].
     pub(super) async fn log_in(&self, path: &str, fields: &[(&str, &str)]) -> Result<Value, String> {
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
         let read = async |reply: Response<Incoming>| {
@@ -117,7 +119,7 @@ impl Server {
             }
             Err(excerpt(&body))
         };
-        // it says by itself who asks
+        // The form carries the credentials, so disable the key file fallback.
         let headers = vec![(AUTHORIZATION.as_str(), "none".to_owned())];
         self.post_form(path, form, headers, read).await
     }
@@ -125,14 +127,14 @@ impl Server {
     async fn send(&self, method: Method, path: &str, sent: Sent) -> Result<Value, String> {
         let most = if sent.is_file { OF_A_FILE } else { MOST };
         let asked = tokio::time::timeout(most, exchange(self, method, path, sent, whole)).await;
-        let answer = asked.unwrap_or_else(|_| Err(format!("no answer within {most:?}")));
+        let answer = asked.unwrap_or_else(|_| Err(format!("no response within {most:?}")));
         answer.map_err(|why| format!("{}: {why}", self.url))
     }
 
-    /// Hands over what the node answers to a `GET`, as it comes.
+    /// Sends a `GET` and streams the response body to `on_chunk`.
     ///
     /// # Errors
-    /// As [`Server::ask`], and those of `take`.
+    /// See [`Server::ask`]. Also returns the errors of `on_chunk`.
     pub(super) async fn stream(
         &self,
         path: &str,
@@ -145,9 +147,9 @@ impl Server {
             let mut body = reply.into_body();
             loop {
                 let next = tokio::time::timeout(MOST, body.frame()).await;
-                match next.map_err(|_| format!("nothing more came within {MOST:?}"))? {
+                match next.map_err(|_| format!("no data received within {MOST:?}"))? {
                     Some(Ok(frame)) => frame.data_ref().map_or(Ok(()), |data| take(data))?,
-                    Some(Err(error)) => return Err(format!("the connection broke: {error}")),
+                    Some(Err(error)) => return Err(format!("connection lost: {error}")),
                     None => return Ok(()),
                 }
             }
@@ -155,27 +157,26 @@ impl Server {
         answer.await.map_err(|why| format!("{}: {why}", self.url))
     }
 
-    /// Prints what it answered, for people, and who it was: an address that was forgotten is another node's.
+    /// Prints `text` after the node's URL, so that a forgotten `--server` is noticed.
     pub(super) fn print(&self, text: &str) {
-        print_line(&format!("asked {}\n{text}", self.url));
+        print_line(&format!("server: {}\n{text}", self.url));
     }
 }
 
-/// What goes with a request.
+/// Body and headers of a request.
 #[derive(Clone, Default)]
 struct Sent {
     body: Bytes,
-    /// what the body is
     kind: String,
     headers: Headers,
     is_file: bool,
 }
 
-/// Headers by name.
+/// Header names and values.
 pub(super) type Headers = Vec<(&'static str, String)>;
 
-/// One request, whose answer `read` makes something of. Where the node wants to know who asks, and this is its machine, a file
-/// of the node's says so.
+/// Sends a request and passes the response to `read`. If a local node requires authentication, retries with
+/// its key file.
 async fn exchange<T>(
     server: &Server,
     method: Method,
@@ -206,17 +207,17 @@ async fn exchange<T>(
     read_over(reply, connection, read).await
 }
 
-/// A request, to be sent once or twice.
+/// A request that can be sent again.
 struct Asked {
     method: Method,
-    /// path and query
+    /// Path and query.
     target: String,
     sent: Sent,
 }
 
-/// Drives a connection until the half of whoever sends over it is dropped.
+/// Drives a connection until its sender is dropped.
 type Driven = std::pin::Pin<Box<dyn Future<Output = ()>>>;
-/// The connection of an answer that is not read yet.
+/// A connection whose response body has not been read yet.
 type Open = (SendRequest<Full<Bytes>>, Driven);
 
 async fn read_over<T>(
@@ -235,11 +236,11 @@ async fn read_over<T>(
 
 async fn send(server: &Server, asked: &Asked, who: &Identity) -> Result<(Response<Incoming>, Open), String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
-    let host = server.url.host().ok_or("there is no host in it")?;
+    let host = server.url.host().ok_or("the URL has no host")?;
     let (is_tls, usual) = match server.url.scheme_str() {
         Some("http") => (false, 80),
         Some("https") => (true, 443),
-        _ => return Err("the address must begin with http:// or https://".into()),
+        _ => return Err("the URL must begin with http:// or https://".into()),
     };
     let port = server.url.port_u16().unwrap_or(usual);
     let bare = host.trim_start_matches('[').trim_end_matches(']');
@@ -263,12 +264,12 @@ async fn send(server: &Server, asked: &Asked, who: &Identity) -> Result<(Respons
     let connector = connector(server.ca.as_deref(), server.cert.as_deref()).map_err(|error| text(&error))?;
     let name = ServerName::try_from(bare.to_owned()).map_err(|error| text(&error))?;
     let stream = connector.connect(name, stream).await.map_err(|error| {
-        format!("{error}{}", if server.ca.is_none() { "; --ca names who issued its certificate" } else { "" })
+        format!("{error}{}", if server.ca.is_none() { "; pass the CA certificate with --ca" } else { "" })
     })?;
     converse(TokioIo::new(stream), request, most).await
 }
 
-/// Sends a request, and hands over the connection over which the answer comes.
+/// Sends a request and returns the response with its connection.
 async fn converse<I: Read + Write + Unpin + 'static>(
     io: I,
     request: Request<Full<Bytes>>,
@@ -276,21 +277,21 @@ async fn converse<I: Read + Write + Unpin + 'static>(
 ) -> Result<(Response<Incoming>, Open), String> {
     let (mut sender, connection) = http_client().handshake(io).await.map_err(|error| error.to_string())?;
     let mut connection: Driven = Box::pin(async move {
-        // How it ends, the answer does not depend on.
+        // The response does not depend on how the connection ends.
         let _ = connection.await;
     });
     let exchange = tokio::time::timeout(most, async {
         tokio::select! {
             biased;
             reply = sender.send_request(request) => reply.map_err(|error| error.to_string()),
-            () = &mut connection => Err("the connection broke".to_owned()),
+            () = &mut connection => Err("connection lost".to_owned()),
         }
     });
-    let reply = exchange.await.map_err(|_| format!("no answer within {most:?}"))??;
+    let reply = exchange.await.map_err(|_| format!("no response within {most:?}"))??;
     Ok((reply, (sender, connection)))
 }
 
-/// What is in the envelope of an answer.
+/// Reads a response and returns the `data` of its envelope.
 pub(super) async fn whole(reply: Response<Incoming>) -> Result<Value, String> {
     let status = reply.status();
     let body = Limited::new(reply.into_body(), MOST_BYTES).collect().await;
@@ -304,7 +305,7 @@ pub(super) async fn whole(reply: Response<Incoming>) -> Result<Value, String> {
         return Err(answer["data"]
             .as_str()
             .or(answer["message"].as_str())
-            .unwrap_or("it refused")
+            .unwrap_or("request rejected")
             .to_owned());
     }
     if let Some(why) = refusal(status, answer.as_ref()) {
@@ -313,18 +314,18 @@ pub(super) async fn whole(reply: Response<Incoming>) -> Result<Value, String> {
     match answer.as_ref().and_then(|answer| answer.get("data")) {
         Some(data) if status.is_success() => Ok(data.clone()),
         Some(Value::String(why)) if status.is_client_error() => Err(why.clone()),
-        _ => Err(format!("it answered {status}: {}", excerpt(&body))),
+        _ => Err(format!("unexpected response {status}: {}", excerpt(&body))),
     }
 }
 
-/// What a node says to somebody who may not, with what helps.
+/// Returns the message of a 403 response, with a hint on how to authenticate.
 fn refusal(status: StatusCode, answer: Option<&Value>) -> Option<String> {
     let message = answer?.get("message")?.as_str()?;
     let is_refused = status == StatusCode::FORBIDDEN && answer?.get("path").is_some();
     let help = if message.contains("user not found") || message.contains("User not found") {
-        ": `muster login`, or set MUSTER_TOKEN"
+        ": run `muster login`, or set MUSTER_TOKEN"
     } else if message.contains("expired") {
-        ": `muster login` again"
+        ": run `muster login` again"
     } else {
         ""
     };

@@ -1,4 +1,4 @@
-//! `muster probe run`: one check, now, from this machine.
+//! `muster probe run`: runs one probe from this machine.
 
 use super::arguments::{deadline, flattened, target};
 use super::plugin::{load, pretty};
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Check one target once and print verdict, facts, time and what the plugin asked of the host
+    /// Probe a target once and print the verdict, facts, duration and host calls
     ///
     /// Example: muster probe run MYSQL --target 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
     Run(Run),
@@ -23,18 +23,18 @@ pub(super) enum Command {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Run {
-    /// Name of a bundled health check, or a component file
+    /// Bundled health check name or component file
     plugin: String,
-    /// What to check
+    /// Target to probe
     #[arg(long, value_name = "HOST:PORT")]
     target: String,
-    /// What the plugin is told, as in healthChecker
+    /// Plugin settings, as in healthChecker
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
-    /// Time for the check
+    /// Timeout for the probe
     #[arg(long, default_value = "3s", value_parser = deadline)]
     deadline: Duration,
-    /// Settings file whose [secrets] may be referred to as secret:NAME
+    /// Settings file whose [secrets] can be referenced as secret:NAME
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Print JSON
@@ -128,7 +128,7 @@ fn as_text(run: &CheckRun) -> String {
     lines.join("\n")
 }
 
-/// The first line behind `title`, the others below it.
+/// Prefixes the first line with `title` and indents the rest.
 fn titled(title: &str, lines: impl Iterator<Item = String>) -> impl Iterator<Item = String> {
     lines.enumerate().map(move |(nth, line)| format!("{:<9} {line}", if nth == 0 { title } else { "" }))
 }

@@ -11,16 +11,15 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Progress is told as often as so many rows were read.
+/// Rows between progress messages.
 const TELL_EVERY: u64 = 100_000;
-/// What is read at once.
 const BUFFER: usize = 1 << 20;
-/// There while a directory is being filled.
+/// Marker file that exists while a restore is in progress.
 const UNFINISHED: &str = "muster.unfinished";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Restore {
-    /// The backup, or an export. `-` is standard input
+    /// Backup or export file; `-` is standard input
     #[arg(value_name = "BACKUP")]
     backup: PathBuf,
     #[command(flatten)]
@@ -43,7 +42,7 @@ pub(super) fn run(restore: &Restore) -> Result<u8, Failure> {
     let mut beside = Beside { plugins: Copied::new(&data_dir), told: 0 };
     let restored = offline::restore(&mut Reader::new(input), &data_dir.join(DATA), node, &mut beside);
     let restored = restored.map_err(|error| {
-        // The first error is the one that counts; what is left is removed by the next attempt.
+        // Report the original error. The next attempt removes any leftovers.
         let _ = target.clear();
         Failure::new(exit::FAILED, error)
     })?;
@@ -57,17 +56,18 @@ fn as_text(data_dir: &Path, restored: &Restored, files: u64) -> String {
     let Restored { node, group, rows, from } = restored;
     let from = match from {
         Some(head) => position(head),
-        None => "from an export, which has no end mark: that it is complete is not proved".into(),
+        None => "from an export, which has no end marker: completeness cannot be verified".into(),
     };
-    let plugins = if files == 0 { "" } else { "\ninstalled plugins are there, too" };
+    let plugins = if files == 0 { "" } else { "\ninstalled plugins were restored too" };
     format!(
-        "{rows} rows, {from}{plugins}\nnode {node} is the only member of the new group {group}\nNow start it on {}. Other \
-         members of the new cluster start with empty data directories and get everything from it.",
+        "{rows} rows, {from}{plugins}\n\
+         node {node} is the only member of the new group {group}\n\
+         Now start it on {}. Start the other members of the new cluster with empty data directories; they replicate all data from it.",
         data_dir.display()
     )
 }
 
-/// What is written beside the rows.
+/// Writes plugin files and reports progress.
 struct Beside {
     plugins: Copied,
     told: u64,
@@ -90,13 +90,13 @@ impl Watch for Beside {
     }
 }
 
-/// The directory that is filled.
+/// The data directory being restored.
 struct Target<'a> {
     data_dir: &'a Path,
 }
 
 impl Target<'_> {
-    /// Makes sure that nothing is in it but what an attempt before left, and removes that.
+    /// Removes the leftovers of a failed attempt and checks that the directory is empty.
     fn begin(&self) -> Result<(), Failure> {
         let failed = |error| Failure::new(exit::USAGE, of(self.data_dir, &error));
         if !self.has_data() && self.data_dir.join(UNFINISHED).exists() {
@@ -104,7 +104,7 @@ impl Target<'_> {
         }
         if let Some(name) = self.in_the_way().map_err(failed)? {
             let text = format!(
-                "{} holds {name}: a backup is restored into an empty directory only",
+                "{} contains {name}: a backup can only be restored into an empty directory",
                 self.data_dir.display()
             );
             return Err(Failure::new(exit::USAGE, text));
@@ -112,12 +112,13 @@ impl Target<'_> {
         File::create(self.data_dir.join(UNFINISHED)).map(drop).map_err(failed)
     }
 
-    /// An empty data file was never written to.
+    /// Returns whether a non-empty data file exists.
     fn has_data(&self) -> bool {
         fs::metadata(self.data_dir.join(DATA)).is_ok_and(|found| found.len() > 0)
     }
 
-    /// The name of something that is there. A disk of its own has `lost+found`.
+    /// Returns the name of an entry that prevents the restore. `lost+found` is allowed, for a dedicated
+    /// volume.
     fn in_the_way(&self) -> io::Result<Option<String>> {
         for found in fs::read_dir(self.data_dir)? {
             let name = found?.file_name();
@@ -129,7 +130,7 @@ impl Target<'_> {
         Ok(None)
     }
 
-    /// Removes what an attempt has written.
+    /// Removes the files of an incomplete restore.
     fn clear(&self) -> io::Result<()> {
         let gone = |removed: io::Result<()>| match removed {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),

@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
-/// Time between looks for memory that nothing uses.
+/// Interval between releases of unused memory.
 const GIVE_BACK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) fn run(config: &Path, give_back: fn()) -> Result<u8, Failure> {
@@ -25,17 +25,17 @@ pub(super) fn run(config: &Path, give_back: fn()) -> Result<u8, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("muster").enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(exit::FAILED, format!("cannot start: {error}")))?;
     let ended = runtime.block_on(serve(config, settings, log, give_back));
-    // Whatever hangs must not keep the process: everything that matters has been drained.
+    // Everything important has been drained, so do not wait for stuck tasks.
     runtime.shutdown_background();
     ended
 }
 
-/// Every connection is an open file, and the usual bound of 1,024 is for programs that cannot take more. A process may raise
-/// it up to the bound that the system has set for it.
+/// Raises the soft limit on open files to the hard limit. Every connection needs a descriptor, and the usual
+/// 1,024 is too few.
 fn open_many_files() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
-        tracing::warn!(%error, "the number of open files stays as it is");
+        tracing::warn!(%error, "failed to raise the open file limit");
     }
 }
 
@@ -44,7 +44,7 @@ async fn serve(file: &Path, settings: Settings, log: LogControl, give_back: fn()
     let mut signals = Signals::new().map_err(|error| failed(&error))?;
     let started = tokio::select! {
         started = Node::start(&settings) => started,
-        () = signals.stop() => return Err(Failure::new(exit::FAILED, "told to stop before the node was ready")),
+        () = signals.stop() => return Err(Failure::new(exit::FAILED, "received a stop signal before the node was ready")),
     };
     let node = started.map_err(|error| {
         let code = if error.is_of_settings() { exit::USAGE } else { exit::FAILED };
@@ -54,18 +54,18 @@ async fn serve(file: &Path, settings: Settings, log: LogControl, give_back: fn()
     let mut reread = Reread { file, settings, log, tls: node.tls(), secrets: node.secrets() };
     let (told, tell) = tokio::sync::oneshot::channel();
     let running = node.run(async {
-        // An error means that the sender is gone, which ends the node as well.
+        // A dropped sender also stops the node.
         let _ = tell.await;
     });
     let signalled = async {
         signals.stop_or(|| reread.all()).await;
-        // The node may have ended by itself.
+        // The node may have stopped already.
         let _ = told.send(());
         signals.stop_again().await;
     };
     tokio::select! {
         ended = running => ended.map(|()| exit::OK).map_err(|error| failed(&error)),
-        () = signalled => Err(Failure::new(exit::CUT_OFF, "told to stop a second time, ended at once")),
+        () = signalled => Err(Failure::new(exit::CUT_OFF, "received a second stop signal; exiting immediately")),
         never = logs::tell() => match never {},
         never = keep_small(give_back) => match never {},
     }
@@ -78,10 +78,10 @@ async fn keep_small(give_back: fn()) -> Infallible {
     }
 }
 
-/// What a running node reads again when it is told to (SIGHUP).
+/// State that is reloaded on SIGHUP.
 struct Reread<'f> {
     file: &'f Path,
-    /// as they were last read; of the rest of them nothing changes before a restart
+    /// The settings as last read. Other sections take effect only after a restart.
     settings: Settings,
     log: LogControl,
     tls: PortsTls,
@@ -89,11 +89,11 @@ struct Reread<'f> {
 }
 
 impl Reread<'_> {
-    /// Whatever cannot be read leaves in force what was there before.
+    /// Reloads the log settings, certificates and secrets. Whatever fails to load keeps its previous value.
     fn all(&mut self) {
         match Settings::load(self.file) {
             Ok(settings) => self.settings = settings,
-            Err(error) => tracing::error!(%error, "the settings were not read again; those of before count"),
+            Err(error) => tracing::error!(%error, "failed to reload settings; keeping the previous values"),
         }
         for (current, read) in [
             (&self.tls.grpc, muster_server::node::grpc_tls(&self.settings)),
@@ -102,17 +102,17 @@ impl Reread<'_> {
             match read {
                 Ok(tls) => current.replace(tls),
                 Err(error) => {
-                    tracing::error!(%error, "the certificates were not read again; those of before count")
+                    tracing::error!(%error, "failed to reload certificates; keeping the previous ones")
                 }
             }
         }
         if let Err(error) = self.secrets.read_again(&self.settings.secrets) {
-            tracing::error!(%error, "the secrets were not read again; those of before count");
+            tracing::error!(%error, "failed to reload secrets; keeping the previous values");
         }
-        // before the level changes, so that it is seen if it was to be
+        // Log before the level changes, so that the old level applies.
         tracing::info!(
             log = self.settings.log.level,
-            "log settings, certificates and secrets were read again"
+            "reloaded log settings, certificates and secrets"
         );
         self.log.set(&self.settings.log);
     }

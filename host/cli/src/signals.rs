@@ -1,4 +1,4 @@
-//! What signals mean to a node. None but those that tell it to stop may end it.
+//! Signal handling. Only SIGTERM and SIGINT stop a node.
 
 use std::io;
 use std::pin::pin;
@@ -12,9 +12,9 @@ const SAME_REQUEST_WINDOW: Duration = Duration::from_secs(1);
 pub(super) struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// also sent when the terminal is closed from which the node was started
+    /// Also sent when the controlling terminal closes.
     hangup: Signal,
-    /// Other servers take these for new log files, dumps of their threads and the like, so people send them.
+    /// Caught and ignored. Other servers use these for log rotation or thread dumps, so operators send them.
     others: [(&'static str, Signal); 3],
 }
 
@@ -32,7 +32,7 @@ impl Signals {
         })
     }
 
-    /// Waits until the node is told to stop. A hangup of meanwhile is kept for [`Signals::stop_or`].
+    /// Waits for a stop signal. A SIGHUP received meanwhile stays pending for [`Signals::stop_or`].
     pub(super) async fn stop(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
@@ -54,7 +54,7 @@ impl Signals {
         self.stop().await;
     }
 
-    /// Like [`Signals::stop`], and calls `hangup` for every hangup.
+    /// Like [`Signals::stop`], but calls `hangup` for every SIGHUP.
     pub(super) async fn stop_or(&mut self, mut hangup: impl FnMut()) {
         loop {
             let [quit, first, second] = &mut self.others;
@@ -71,7 +71,7 @@ impl Signals {
             };
             tracing::info!(
                 signal = other,
-                "means nothing to this node; SIGTERM stops it, SIGHUP reads certificates, secrets and log settings again"
+                "ignoring signal; SIGTERM stops the node, SIGHUP reloads certificates, secrets and log settings"
             );
         }
     }

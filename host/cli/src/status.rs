@@ -1,4 +1,4 @@
-//! `muster status`: a whole cluster at a glance, whether all is well, and what to do where it is not.
+//! `muster status`: cluster overview with problems and suggested fixes.
 
 use super::access::lockouts::{self, AccessStatus};
 use super::node_api::Server;
@@ -11,11 +11,12 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PATH: &str = "/v3/admin/muster/status?scope=cluster";
-/// Entries that a member may lack. Past it the log may have been dropped before it got there, and it is sent everything.
+/// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
+/// snapshot transfer.
 const LAG_MOST: u64 = 1_000;
-/// Services with warnings that are named.
+/// Maximum number of services with warnings to list.
 const WARNINGS_MOST: usize = 20;
-/// Bytes that should be free where the data are: a snapshot is written beside the former one.
+/// Minimum free space for the data directory. A new snapshot is written before the old one is deleted.
 const FREE_LEAST: u64 = 1 << 30;
 
 #[derive(Debug, clap::Args)]
@@ -27,7 +28,7 @@ pub(super) struct Status {
     json: bool,
 }
 
-/// A member, as the node that was asked tells of it.
+/// A member as reported by the queried node.
 #[derive(Debug, Deserialize)]
 struct Member {
     member: String,
@@ -40,12 +41,12 @@ struct Member {
     status: Option<Look>,
 }
 
-/// What it says of itself.
+/// A member's own status.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Look {
     ready: Fact,
-    /// older releases do not report it
+    /// Not reported by older releases.
     data_loaded: Option<Fact>,
     data_current: Fact,
     writes_possible: Fact,
@@ -64,9 +65,9 @@ struct Fact {
 }
 
 impl Fact {
-    /// Why it is not so.
+    /// Returns the reason if the condition does not hold.
     fn failure(&self) -> Option<&str> {
-        (!self.ok).then(|| self.reason.as_deref().unwrap_or("it does not say why"))
+        (!self.ok).then(|| self.reason.as_deref().unwrap_or("no reason given"))
     }
 }
 
@@ -107,12 +108,12 @@ struct Disk {
 struct Registry {
     instances: u64,
     clients: u64,
-    /// instances that this member checks and passes with a warning, by service
+    /// Number of instances per service that pass this member's checks with a warning.
     #[serde(default)]
     warnings: BTreeMap<String, u64>,
 }
 
-/// Something that is not well.
+/// A problem and its suggested fix.
 #[derive(Debug, PartialEq, Eq)]
 struct Finding {
     what: String,
@@ -131,7 +132,7 @@ pub(super) fn run(status: &Status) -> Result<u8, Failure> {
     let data = runtime()?.block_on(asked).map_err(failed)?;
     let members: Vec<Member> =
         serde_json::from_value(if status.json { data.clone() } else { crate::escaped(&data) })
-            .map_err(|error| failed(format!("the answer is not understood, is the node newer? {error}")))?;
+            .map_err(|error| failed(format!("cannot parse the response; the node may run a newer release: {error}")))?;
     let findings = findings(&members);
     print_line(&if status.json { pretty(&as_json(&findings, &data)) } else { as_text(&members, &findings) });
     Ok(if findings.is_empty() { exit::OK } else { exit::FAILED })
@@ -142,7 +143,7 @@ fn as_json(findings: &[Finding], members: &Value) -> Value {
     json!({"well": findings.is_empty(), "findings": shown.collect::<Vec<_>>(), "members": members})
 }
 
-/// Everything that is not well, the worst first.
+/// Returns all problems, most severe first.
 fn findings(members: &[Member]) -> Vec<Finding> {
     let mut all = of_group(members);
     for member in members {
@@ -150,11 +151,11 @@ fn findings(members: &[Member]) -> Vec<Finding> {
             Some(look) => all.extend(of_member(&member.member, look)),
             None if member.older && member.state == "UP" => {}
             None => {
-                let why = member.error.as_deref().unwrap_or("it does not answer");
+                let why = member.error.as_deref().unwrap_or("no response");
                 all.push(Finding::new(
                     format!("{} is {}: {why}", member.member, member.state),
-                    "look at its log and start it, with its data directory unless that is lost; if it is gone for good, take \
-                     it out of the member list, and out of the group by `muster raft remove`",
+                    "check its log and start it, with its data directory if that still exists; if it \
+                     is permanently lost, remove it from the member list and run `muster raft remove`",
                 ));
             }
         }
@@ -162,14 +163,14 @@ fn findings(members: &[Member]) -> Vec<Finding> {
     all
 }
 
-/// What concerns the group that keeps the durable data.
+/// Returns the problems of the Raft group.
 fn of_group(members: &[Member]) -> Vec<Finding> {
     let looks = || members.iter().filter_map(|member| Some((member, member.status.as_ref()?)));
     let mut all = Vec::new();
     let groups: BTreeSet<&String> = looks().filter_map(|(_, look)| look.raft.group.as_ref()).collect();
     if groups.len() > 1 {
         all.push(Finding::new(
-            format!("the members keep durable data of {} different groups", groups.len()),
+            format!("the members belong to {} different Raft groups", groups.len()),
             "save the data of each group with `muster backup` or `muster raft export`; only then keep one group, and start the \
              members of the others with empty data directories",
         ));
@@ -181,18 +182,18 @@ fn of_group(members: &[Member]) -> Vec<Finding> {
         }
     }
     all.extend(unwritable.into_iter().map(|(why, through)| {
-        let what = format!("nothing durable can be written through {}: {why}", through.join(", "));
+        let what = format!("durable writes fail through {}: {why}", through.join(", "));
         Finding::new(what, advice_for_writes(why))
     }));
-    // who leads knows best who belongs to the group
+    // The leader has the authoritative membership.
     let Some((_, leader)) = looks().find(|(_, look)| look.raft.role == "leader") else { return all };
     let listed: BTreeSet<u64> = members.iter().filter_map(|member| member.id).collect();
     if listed.len() == members.len() {
         let gone = leader.raft.members.iter().filter(|one| !listed.contains(&one.id));
         all.extend(gone.map(|one| {
             Finding::new(
-                format!("{} at {} belongs to the group and is none of the members", one.id, one.address),
-                format!("if it will not be back, take it out: muster raft remove {}", one.id),
+                format!("{} at {} belongs to the Raft group but is not in the member list", one.id, one.address),
+                format!("if it is permanently lost, remove it: muster raft remove {}", one.id),
             )
         }));
     }
@@ -201,39 +202,40 @@ fn of_group(members: &[Member]) -> Vec<Finding> {
         let lag = leader.raft.lag.get(&id).copied().unwrap_or_default();
         if !votes && member.status.is_some() {
             all.push(Finding::new(
-                format!("{} has no vote in the group yet", member.member),
-                "wait until it has the data; if that takes longer than a minute, the log of the leader says why",
+                format!("{} is not a voter yet", member.member),
+                "wait for it to catch up; if that takes more than a minute, check the leader's log",
             ));
         } else if lag > LAG_MOST && member.status.is_some() {
             all.push(Finding::new(
-                format!("{} lacks {lag} entries of the log", member.member),
-                "wait; if it does not get less, look at its disk and at the line to it",
+                format!("{} is {lag} log entries behind", member.member),
+                "wait; if the lag does not shrink, check its disk and network",
             ));
         }
     }
     all
 }
 
-/// What to do when durable writes fail for this reason. Members of every release report it as text.
+/// Returns advice for a durable write failure. Members of every release report the reason as text.
 fn advice_for_writes(reason: &str) -> &'static str {
     if reason.starts_with("no room") {
-        "free space on the disk, or delete configurations, which works on a full disk; writes resume by themselves"
+        "free space on the disk, or delete configurations, which works on a full disk; writes resume \
+         automatically"
     } else if reason.starts_with("nobody leads") {
-        "start the members that are away; only if a majority is gone for ever, `muster raft recover` makes a group of one of \
-         what is left"
+        "start the members that are down; only if the quorum is permanently lost, run `muster raft \
+         recover` on one remaining member"
     } else {
-        "look at the log of each of these members"
+        "check the logs of these members"
     }
 }
 
 fn of_member(name: &str, look: &Look) -> Vec<Finding> {
     if let Some(Corruption { what, remedy }) = &look.raft.corruption {
-        // Everything else that is wrong with it follows from this.
+        // All its other problems follow from the corruption.
         return vec![Finding::new(format!("{name} serves no durable data: {what}"), remedy)];
     }
     let mut all = Vec::new();
     if let Some(why) = look.ready.failure() {
-        all.push(Finding::new(format!("{name} is not ready: {why}"), "wait for it, or look at its log"));
+        all.push(Finding::new(format!("{name} is not ready: {why}"), "wait, or check its log"));
     }
     if let Some(why) = look.data_loaded.as_ref().and_then(Fact::failure) {
         let what = format!("{name} refuses requests for durable data: {why}");
@@ -242,30 +244,30 @@ fn of_member(name: &str, look: &Look) -> Vec<Finding> {
             "clients use the other members meanwhile; its log shows the progress or the cause",
         ));
     } else if let Some(why) = look.data_current.failure() {
-        let what = format!("{name} may show persistent instances as they were before it started: {why}");
-        all.push(Finding::new(what, "it needs a leader that it can reach"));
+        let what = format!("{name} may serve stale persistent instances from before it started: {why}");
+        all.push(Finding::new(what, "make sure that it can reach a leader"));
     }
     if look.raft.quarantined > 0 {
         all.push(Finding::new(
             format!("{name} could not apply {} committed commands", look.raft.quarantined),
-            "`muster raft status` shows them, and the server's README says what to do",
+            "list them with `muster raft status`, and see host/docs/operations/troubleshooting.md",
         ));
     }
     match look.disk {
         Disk { file_bytes: None, .. } => all.push(Finding::new(
-            format!("the data file of {name} is gone; what it holds is lost when the process ends"),
-            "start it again: it gets everything from the others if they have a quorum; otherwise restore a backup",
+            format!("the data file of {name} was deleted; its data is lost when the process exits"),
+            "restart it: it replicates all data from the others if they have a quorum; otherwise restore a backup",
         )),
         Disk { free_bytes: Some(free), .. } if free < FREE_LEAST => all.push(Finding::new(
-            format!("{name} has {} left where its data are", size(free)),
-            "make room: on a full disk a node refuses new durable data",
+            format!("{name} has {} left on its data volume", size(free)),
+            "free disk space: a node with a full disk rejects new durable data",
         )),
         Disk { .. } => {}
     }
     all.extend(look.quarantined_plugins.iter().map(|plugin| {
         Finding::new(
-            format!("{name} does not call the plugin {plugin}: it kept failing, or was called off"),
-            format!("`muster plugin status {plugin}` says why; no instance turns unhealthy by it"),
+            format!("{name} has quarantined the plugin {plugin}, after repeated faults or at an operator's request"),
+            format!("see `muster plugin status {plugin}` for the reason; its instances keep their current health"),
         )
     }));
     all
@@ -301,9 +303,9 @@ fn as_text(members: &[Member], findings: &[Finding]) -> String {
     let mut lines: Vec<String> = rows.iter().map(line).collect();
     lines.push(String::new());
     if findings.is_empty() {
-        lines.push(format!("All is well.{}", notes(members)));
+        lines.push(format!("The cluster is healthy.{}", notes(members)));
     } else {
-        lines.push("Not well:".into());
+        lines.push("Problems:".into());
         lines.extend(findings.iter().map(|Finding { what, then }| format!("- {what}\n  -> {then}")));
     }
     lines.extend(warnings(members));
@@ -312,7 +314,7 @@ fn as_text(members: &[Member], findings: &[Finding]) -> String {
     lines.join("\n")
 }
 
-/// What checks say of services that are well otherwise. The cluster is not to blame for it.
+/// Lists services whose checks pass with a warning. These are not cluster problems.
 fn warnings(members: &[Member]) -> Vec<String> {
     let mut all: BTreeMap<&str, u64> = BTreeMap::new();
     let registries = members.iter().filter_map(|member| member.status.as_ref()?.registry.as_ref());
@@ -328,17 +330,17 @@ fn warnings(members: &[Member]) -> Vec<String> {
     if !lines.is_empty() {
         lines.insert(
             0,
-            "\nHealthy, with a warning of their check (`muster explain instance` says which):".into(),
+            "\nHealthy instances with a health check warning (see `muster explain instance`):".into(),
         );
     }
     lines
 }
 
-/// What is no fault, and explains gaps in the table.
+/// Returns a note that explains gaps in the table.
 fn notes(members: &[Member]) -> String {
     match members.iter().filter(|member| member.older).count() {
         0 => String::new(),
-        older => format!(" {older} of {} run an older release, which cannot be asked.", members.len()),
+        older => format!(" {older} of {} members run an older release that does not report its status.", members.len()),
     }
 }
 
@@ -367,7 +369,7 @@ fn row(member: &Member, lag: Option<&BTreeMap<u64, u64>>) -> [String; 12] {
     ]
 }
 
-/// Bytes for people.
+/// Formats a byte count.
 fn size(bytes: u64) -> String {
     let units = [(1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "KB")];
     let unit = units.into_iter().find(|(unit, _)| bytes >= *unit);
@@ -442,7 +444,7 @@ mod tests {
             "{text}"
         );
         assert!(lines[3].ends_with("1.5 MB  19.5 KB  muster-0.1.0"), "{text}");
-        assert_eq!(lines[5], "All is well.");
+        assert_eq!(lines[5], "The cluster is healthy.");
     }
 
     #[test]
@@ -455,7 +457,7 @@ mod tests {
         finds(&members, &[]);
         let text = as_text(&members, &[]);
         assert!(
-            text.contains("All is well.")
+            text.contains("The cluster is healthy.")
                 && text.ends_with("- 2 of public#G@@carts\n- 4 of public#G@@orders"),
             "{text}"
         );
@@ -465,13 +467,13 @@ mod tests {
     fn a_member_that_is_away_is_named_and_one_of_an_older_release_is_no_fault() {
         let members = cluster(away);
         finds(&members, &["127.0.0.3:8848 is DOWN"]);
-        assert!(as_text(&members, &findings(&members)).contains("Not well:\n- 127.0.0.3:8848 is DOWN"));
+        assert!(as_text(&members, &findings(&members)).contains("Problems:\n- 127.0.0.3:8848 is DOWN"));
         let members = cluster(|member| {
             away(member);
             (member["state"], member["older"]) = ("UP".into(), true.into());
         });
         finds(&members, &[]);
-        assert!(as_text(&members, &[]).ends_with("1 of 3 run an older release, which cannot be asked."));
+        assert!(as_text(&members, &[]).ends_with("1 of 3 members run an older release that does not report its status."));
     }
 
     #[test]
@@ -491,7 +493,7 @@ mod tests {
         finds(&of(|status, _| status["disk"]["fileBytes"] = Value::Null), &["data file"]);
         finds(&of(|status, _| status["disk"]["freeBytes"] = 1024.into()), &["1.0 KB left"]);
         finds(&of(|status, _| status["quarantinedPlugins"] = json!(["HTTP"])), &["the plugin HTTP"]);
-        finds(&of(|status, _| status["raft"]["group"] = "other".into()), &["2 different groups"]);
+        finds(&of(|status, _| status["raft"]["group"] = "other".into()), &["2 different Raft groups"]);
     }
 
     #[test]
@@ -502,10 +504,10 @@ mod tests {
             serde_json::from_value::<Vec<Member>>(json!([leader, member(2, |_| ()), member(3, |_| ())]))
                 .unwrap()
         };
-        finds(&of(|raft| raft["lag"]["3"] = 1_001.into()), &["127.0.0.3:8848 lacks 1001"]);
-        finds(&of(|raft| raft["members"][2]["voter"] = false.into()), &["127.0.0.3:8848 has no vote"]);
+        finds(&of(|raft| raft["lag"]["3"] = 1_001.into()), &["127.0.0.3:8848 is 1001 log entries behind"]);
+        finds(&of(|raft| raft["members"][2]["voter"] = false.into()), &["127.0.0.3:8848 is not a voter"]);
         let replaced = |raft: &mut Value| raft["members"][2]["id"] = 9.into();
-        finds(&of(replaced), &["9 at 127.0.0.3:7848", "127.0.0.3:8848 has no vote"]);
+        finds(&of(replaced), &["9 at 127.0.0.3:7848", "127.0.0.3:8848 is not a voter"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The connections of a hub: one to every member, whoever of the two opened it.
+//! Connection management: one connection per member, opened by either side.
 
 use super::frame::Frame;
 use super::hub::{Attempt, CONNECT_MOST, Hub};
@@ -14,15 +14,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Pause before a member is tried again: the first, and the longest.
+/// Initial and maximum delay before reconnecting to a member.
 const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// How long the other end may take to find out whether this is the member that it claims to be: longer than a former
-/// connection of it takes to be found dead.
+/// Time for the peer to verify this node's identity claim. Longer than it takes to detect that a previous
+/// connection is dead.
 const RECOGNISE_MOST: Duration = Duration::from_secs(8);
-/// Connections that may be agreeing on a session at once; more wait.
+/// Maximum number of concurrent inbound handshakes. Further connections wait.
 const HANDSHAKES: usize = 64;
 
-/// An authenticated stream, and who the other end says it is.
+/// An authenticated stream and the peer's claimed identity.
 type Session = (Hello, Reader, Writer);
 
 impl Hub {
@@ -52,7 +52,7 @@ impl Hub {
 
     async fn open(self: &Arc<Self>, address: &str) {
         let opened = timeout(CONNECT_MOST, self.connect(address)).await;
-        let opened = opened.unwrap_or_else(|_| Err(format!("no connection within {CONNECT_MOST:?}")));
+        let opened = opened.unwrap_or_else(|_| Err(format!("connection timed out after {CONNECT_MOST:?}")));
         let taken_in = match opened {
             Ok(session) if session.0.id == self.options().id.0 => {
                 self.met_itself(address, &session.0);
@@ -67,24 +67,24 @@ impl Hub {
         }
     }
 
-    /// The list has this node under another name, or somebody else has its id.
+    /// Handles a peer with this node's id: either this node under another address, or a duplicate id.
     fn met_itself(&self, address: &str, hello: &Hello) {
         if hello.life == self.life() {
             self.options().members.is_also(address);
-            tracing::info!(address, "this address of the member list is this node, too");
+            tracing::info!(address, "member list address refers to this node");
         } else {
             self.note_failure(
                 address,
-                "it has the id of this node: one of the two runs on a copy of the other's data directory (or both were \
-                 nodes alone with the same node.id)",
+                "the peer has this node's id: one of the two runs on a copy of the other's data \
+                 directory (or both were standalone nodes with the same node.id)",
             );
         }
     }
 
     async fn connect(&self, address: &str) -> Result<Session, String> {
-        let (host, port) = address.rsplit_once(':').ok_or("an address without a port")?;
+        let (host, port) = address.rsplit_once(':').ok_or("address has no port")?;
         let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(PORT_OFFSET));
-        let port = port.ok_or("there is no member port above that of the address")?;
+        let port = port.ok_or("the member port for this address is out of range")?;
         let host = host.trim_matches(['[', ']']);
         let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
@@ -106,7 +106,7 @@ impl Hub {
         let pause = RETRY.0 * 2_u32.saturating_pow(attempt.failures.min(10) - 1);
         attempt.not_before = Some(Instant::now() + pause.min(RETRY.1));
         if attempt.error.as_deref() != Some(error) {
-            tracing::info!(member = address, error, "no connection to a member");
+            tracing::info!(member = address, error, "failed to connect to member");
         }
         attempt.error = Some(error.to_owned());
         let state_now = state.members.peers().get(address).map(|peer| peer.state);
@@ -124,7 +124,7 @@ impl Hub {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "a connection of a member could not be accepted");
+                    tracing::warn!(%error, "failed to accept member connection");
                     sleep(RETRY.0).await;
                     continue;
                 }
@@ -145,17 +145,17 @@ impl Hub {
         let from = stream.peer_addr().ok();
         let greeted = timeout(CONNECT_MOST, self.greeted(stream)).await;
         let taken_in = match greeted {
-            // whoever opened it finds out what that means
+            // Same id: the initiator diagnoses the cause.
             Ok(Ok(session)) if session.0.id == self.options().id.0 => return,
             Ok(Ok(session)) => {
                 let initiator = NodeId(session.0.id);
                 self.agreed(session, initiator).await.map(drop)
             }
             Ok(Err(error)) => Err(error),
-            Err(_) => Err("it said nothing in time".into()),
+            Err(_) => Err("handshake timed out".into()),
         };
         if let Err(error) = taken_in {
-            tracing::warn!(?from, error, "a connection to the member port was refused");
+            tracing::warn!(?from, error, "refused connection to the member port");
         }
     }
 
@@ -165,8 +165,10 @@ impl Hub {
         answered.map_err(|error| error.to_string())
     }
 
-    /// A session is agreed on. Each end makes sure that the other is the member that it claims to be, and says so with
-    /// its first message, which only it can have sealed; then it is the connection to that member.
+    /// Verifies the peer's identity claim after the handshake, then registers the connection.
+    ///
+    /// Each side reports the outcome in its first encrypted message, which only the real peer can have
+    /// produced.
     async fn agreed(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<NodeId, String> {
         let (hello, mut reader, mut writer) = session;
         let recognised = match &hello.claim {
@@ -180,15 +182,15 @@ impl Hub {
         };
         let first = serde_json::to_vec(&first).map_err(|error| error.to_string())?;
         writer.write(&first).await.map_err(|error| error.to_string())?;
-        let presence = recognised.map_err(|error| format!("it is refused: {error}"))?;
-        // A release that makes no claims waits for what the other end has to say.
+        let presence = recognised.map_err(|error| format!("peer is refused: {error}"))?;
+        // Older releases send no claim and wait for the other side to send first.
         if initiator != self.options().id || hello.claim.is_some() {
-            let said = timeout(RECOGNISE_MOST, reader.read()).await.map_err(|_| "it said nothing in time")?;
+            let said = timeout(RECOGNISE_MOST, reader.read()).await.map_err(|_| "timed out waiting for the peer's first message")?;
             let said = said.map_err(|error| error.to_string())?;
             if let Ok(Frame::Refused(refusal)) = serde_json::from_slice(&said) {
                 let reason = refusal.to_string();
                 self.store().refused(hello.id, refusal);
-                // Only a new connection can withdraw the refusal, and none is opened beside another.
+                // Only a new connection can clear the refusal, and none is opened while one exists.
                 if let Some(link) = self.links().get(NodeId(hello.id)) {
                     self.links().remove(&link);
                 }
@@ -200,7 +202,7 @@ impl Hub {
         Ok(NodeId(hello.id))
     }
 
-    /// It becomes the connection to that member, unless there is a better one.
+    /// Registers the connection for its member, unless a preferred one exists.
     fn take_in(
         self: &Arc<Self>,
         hello: &Hello,
@@ -220,17 +222,17 @@ impl Hub {
                 state.attempts.entry(hello.address.clone()).or_default().id = Some(id);
             }
         }
-        tracing::info!(member = id.0, address = hello.address, "connected to a member");
+        tracing::info!(member = id.0, address = hello.address, "connected to member");
         link::start(self.tasks(), self, &link, waiting, reader, writer);
         self.greet(link);
     }
 
-    /// Both ends say at once how they are doing, and repeat what the other has not acknowledged.
+    /// Sends a status report at once and resends unacknowledged data.
     fn greet(self: &Arc<Self>, link: Link) {
         let hub = self.clone();
         self.tasks().spawn("member link, greet", |_| async move {
             hub.report_to(&link);
-            // Rules that are behind repeat by themselves what matters.
+            // If the naming loop is overloaded, it resends what is needed later.
             let _ = hub.rules().linked(link.id).await;
             Ok(())
         });

@@ -1,4 +1,4 @@
-//! What travels in a session.
+//! Frames exchanged between members.
 
 use super::subject::Body;
 use muster_core::cluster::{Message, NodeId};
@@ -7,34 +7,33 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CStr;
 
-/// One message between two members.
+/// A message between two members.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Frame {
-    /// nothing: the connection is alive
+    /// Sent on an idle connection.
     Alive,
-    /// the receiver is not taken for the member that it claims to be; the connection ends
+    /// The sender rejects the receiver's identity claim and closes the connection.
     Refused(Refusal),
-    /// ephemeral data
+    /// Replication of ephemeral data.
     Distro(Box<Message>),
-    /// something that is answered
+    /// A request.
     Call {
-        /// given back in the answer
+        /// Request id, echoed in the response.
         call: u64,
-        /// what is asked
         body: Body,
     },
-    /// the answer
+    /// The response to a call.
     Answer {
-        /// of the call
+        /// Id of the request.
         call: u64,
-        /// what is answered
         body: Body,
     },
 }
 
 impl Frame {
-    /// Returns the message: JSON, and for a call with an attachment a zero byte and the attachment. JSON has no zero bytes.
+    /// Encodes the frame as JSON, followed by a zero byte and the attachment if the call has one. JSON
+    /// contains no zero bytes.
     pub(super) fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let mut message = serde_json::to_vec(self)?;
         if let Self::Call { body, .. } = self
@@ -53,42 +52,42 @@ impl Frame {
         match (&mut frame, message.get(json.len() + 1..)) {
             (_, None) => {}
             (Self::Call { body, .. }, Some(attachment)) => body.attachment = attachment.to_vec(),
-            (_, Some(_)) => return Err(serde::de::Error::custom("only a call has an attachment")),
+            (_, Some(_)) => return Err(serde::de::Error::custom("only a call can have an attachment")),
         }
         Ok(frame)
     }
 }
 
-/// What this crate asks and answers itself.
+/// Names of the calls that this crate handles itself.
 pub(super) mod own {
-    /// how a member is doing: a [`Report`](super::Report), answered in kind
+    /// Status exchange: request and response are both a [`StatusReport`](super::StatusReport).
     pub(crate) const REPORT: &str = "report";
-    /// durable data, as `muster_raft` writes them
+    /// Raft RPC, encoded by `muster_raft`.
     pub(crate) const RAFT: &str = "raft";
-    /// the answer of a member that does not know what it was asked
+    /// The response to an unknown call.
     pub(crate) const UNKNOWN: &str = "unknown";
 }
 
-/// How a member is doing.
+/// Status report of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Report {
-    /// `ip:port`, by which it is in the member list
+    /// Its `ip:port` in the member list.
     pub(super) address: String,
-    /// whether it does not serve yet
+    /// Whether it is not serving yet.
     pub(super) starting: bool,
-    /// the Raft group it belongs to, once it does
+    /// Its Raft group, once it has joined one.
     pub(super) group: Option<Group>,
-    /// itself and the others that it has reached
+    /// The member itself and those it has reached.
     pub(super) sees: BTreeSet<NodeId>,
-    /// the last log entry in its rows; none from a release that does not say
+    /// Index of the last applied log entry. `None` from older releases.
     #[serde(default)]
     pub(super) applied: Option<u64>,
-    /// what is shown of it: `version`, `raftPort` …
+    /// Displayed metadata, such as `version` and `raftPort`.
     pub(super) info: BTreeMap<String, serde_json::Value>,
-    /// whether it answers calls that it does not know; a release that does not ends the connection over one
+    /// Whether it responds to unknown calls. Older releases close the connection instead.
     #[serde(default)]
     pub(super) answers_any: bool,
-    /// whether it reads calls with an attachment; a release that does not ends the connection over one
+    /// Whether it accepts calls with an attachment. Older releases close the connection instead.
     #[serde(default)]
     pub(super) takes_attachments: bool,
 }

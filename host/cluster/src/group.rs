@@ -1,10 +1,10 @@
-//! Who belongs to the Raft group: founding it, letting members in, and what is shown of it.
+//! Raft group membership: bootstrap, admission of members and status display.
 //!
-//! A group is founded once, by the member with the lowest id, when all members of the list have been reached,
-//! none belongs to a group, and all see the same members. Afterwards its leader lets members of the list in, one
-//! after the other. One that comes with an empty data directory to the address of another, whose disk was replaced, takes
-//! its place. Nobody else is taken out but by an operator: a member that is gone today may be back tomorrow, and a group
-//! that shrinks by itself ends as two.
+//! The member with the lowest id bootstraps the group once, when all listed members are reachable, none
+//! belongs to a group, and all see the same members. The leader then admits listed members one at a time. A
+//! node with an empty data directory at the address of another member (after a disk replacement) replaces
+//! that member. Otherwise only an operator removes members: an absent member may return, and a group that
+//! shrinks automatically can split in two.
 
 use super::frame::Report;
 use super::hub::Hub;
@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often it is looked for something to do.
+/// Interval between membership checks.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// From a main port down to the one that Nacos shows for Raft. Source: Nacos `MemberUtil`.
+/// Offset from the main port down to the Raft port that Nacos displays. Source: Nacos `MemberUtil`.
 const RAFT_OFFSET: u16 = 1_000;
-/// Nacos's names for what one log holds here; operators' pages show them.
-/// Source: Nacos naming `Constants`.
+/// Nacos's Raft group names, shown in its console. Muster has one log for all of them. Source: Nacos naming
+/// `Constants`.
 const NACOS_GROUPS: [&str; 4] = [
     "naming_persistent_service_v2",
     "naming_service_metadata",
@@ -28,13 +28,13 @@ const NACOS_GROUPS: [&str; 4] = [
     "naming_persistent_service",
 ];
 
-/// What is shown as the address of a node's Raft: the main port less 1000.
+/// Returns the displayed Raft address of a node: the main port minus 1000.
 pub fn raft_address(host: &str, port: u16) -> String {
     let port = port.checked_sub(RAFT_OFFSET).filter(|port| *port > 0).unwrap_or(port);
     format!("{host}:{port}")
 }
 
-/// `extendInfo.raftMetaData` of this node (N319, N353).
+/// Returns `extendInfo.raftMetaData` of this node (N319, N353).
 pub fn raft_info(status: &RaftStatus) -> serde_json::Value {
     let members: Vec<&str> = status.members.iter().map(|member| member.address.as_str()).collect();
     let mut group = serde_json::json!({"raftGroupMember": members, "term": status.term});
@@ -46,18 +46,18 @@ pub fn raft_info(status: &RaftStatus) -> serde_json::Value {
     serde_json::json!({"metaDataMap": groups})
 }
 
-/// What is to be done about the group.
+/// The next membership change to make.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     Nothing,
-    /// with these members, by id, at these addresses
+    /// Bootstrap the group with these members (id to address).
     Found(BTreeMap<u64, String>),
     Admit(NodeId, String),
-    /// a member of the list belongs to another group
+    /// A listed member belongs to another group.
     Stranger(NodeId, Group),
 }
 
-/// What a node knows of another member.
+/// The last known state of another member.
 #[derive(Debug)]
 struct Seen {
     id: NodeId,
@@ -66,16 +66,16 @@ struct Seen {
     report: Report,
 }
 
-/// How the group looks from this node.
+/// This node's view of the group.
 struct Outlook<'a> {
     this: NodeId,
     address: String,
     group: Option<Group>,
     sees: BTreeSet<NodeId>,
-    /// one for each other member of the list; none where it never reported
+    /// One entry for every other listed member; `None` if it has never reported.
     others: Vec<Option<Seen>>,
     expect: Option<usize>,
-    /// members there is a connection to
+    /// Connected members.
     linked: BTreeSet<u64>,
     status: &'a RaftStatus,
 }
@@ -111,7 +111,7 @@ impl Outlook<'_> {
                 self.status.members.iter().filter(|one| one.address == address && one.id != seen.id.0);
             let settled = known.is_some_and(|member| member.voter && member.address == address);
             let fits = seen.report.group.is_none_or(|theirs| theirs == group);
-            // one that is connected has moved, and says so soon
+            // A previous member that is still connected has moved and will report its new address soon.
             let free = former.clone().all(|former| !self.linked.contains(&former.id));
             if seen.linked && seen.up && fits && free && (!settled || former.next().is_some()) {
                 return Step::Admit(seen.id, address);
@@ -129,14 +129,14 @@ impl Outlook<'_> {
     }
 }
 
-/// The address of a member's Raft, of its main address.
+/// Converts a member's main address to its displayed Raft address.
 fn shown(address: &str) -> String {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     parts.map_or_else(|| address.to_owned(), |(host, port)| raft_address(host, port))
 }
 
 impl Hub {
-    /// Until the node goes down.
+    /// Bootstraps the group and admits members until shutdown.
     pub(super) async fn keep_group(self: &Arc<Self>) {
         let mut last = Step::Nothing;
         loop {
@@ -146,36 +146,36 @@ impl Hub {
             match &step {
                 Step::Nothing => {}
                 Step::Found(members) => match self.store().found(members.clone()).await {
-                    Ok(group) => tracing::info!(%group, ?members, "a raft group was founded"),
-                    Err(error) => tracing::error!(%error, "no raft group could be founded"),
+                    Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
+                    Err(error) => tracing::error!(%error, "failed to bootstrap raft group"),
                 },
                 Step::Admit(id, address) => match self.store().admit(id.0, address).await {
                     Ok(None) => {
-                        tracing::info!(member = id.0, address, "a member has a vote in the raft group")
+                        tracing::info!(member = id.0, address, "member joined the raft group as a voter")
                     }
                     Ok(Some(former)) => tracing::warn!(
                         member = id.0,
                         address,
                         former,
-                        "a member came back with an empty data directory, and has the place of its former self"
+                        "member returned with an empty data directory and replaced its previous id"
                     ),
                     Err(MembersError::CatchingUp { .. }) => {
                         tracing::info!(
                             member = id.0,
                             address,
-                            "a member is still receiving the data; it votes afterwards"
+                            "member is still catching up; it becomes a voter afterwards"
                         )
                     }
                     Err(error) => {
-                        tracing::warn!(member = id.0, %error, "a member has no vote yet; trying again")
+                        tracing::warn!(member = id.0, %error, "failed to add member as a voter; retrying")
                     }
                 },
                 Step::Stranger(id, group) if step != last => {
                     tracing::error!(
                         member = id.0, theirs = %group, ours = ?self.store().group(),
-                        "a member of the list belongs to another raft group: it holds other durable data, which may exist \
-                         nowhere else. Take it out of the list, or save them with `muster raft export` before you give it an \
-                         empty data directory"
+                        "a listed member belongs to another raft group: it holds different durable \
+                         data, which may exist nowhere else. Remove it from the list, or save its \
+                         data with `muster raft export` before you give it an empty data directory"
                     );
                 }
                 Step::Stranger(..) => {}
@@ -318,7 +318,7 @@ mod tests {
         assert_eq!(outlook(ours, fresh(), &led).step(), Step::Admit(NodeId(9), "10.0.0.3:7848".into()));
         let still_there = Outlook { linked: BTreeSet::from([3]), ..outlook(ours, fresh(), &led) };
         assert_eq!(still_there.step(), Step::Nothing);
-        // a change that was interrupted: both are in the group
+        // An interrupted replacement: both nodes are in the group.
         let mut both = status(Role::Leader, &[1, 2, 3, 9]);
         both.members[3].address = "10.0.0.3:7848".into();
         assert_eq!(outlook(ours, fresh(), &both).step(), Step::Admit(NodeId(9), "10.0.0.3:7848".into()));

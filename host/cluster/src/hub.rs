@@ -1,4 +1,5 @@
-//! Keeps one connection to every member, reports over them, and tells the rules of naming who is there.
+//! Maintains a connection to every member, exchanges status reports, and notifies the naming loop of
+//! membership changes.
 
 use super::frame::{Frame, Report, own};
 use super::links::{Link, Links};
@@ -18,65 +19,66 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Time to connect and to agree on a session.
+/// Timeout for connecting, including the handshake.
 pub(super) const CONNECT_MOST: Duration = Duration::from_secs(3);
-/// Time for a report. Source: Nacos's default request timeout.
+/// Timeout for a status report. Source: Nacos's default request timeout.
 const REPORT_MOST: Duration = Duration::from_secs(3);
-/// How often the member list is looked at for new members.
+/// Interval between checks of the member list.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Longest wait for the data of the other members at the start.
+/// Maximum wait for the other members' ephemeral data at startup.
 const LOAD_MOST: Duration = Duration::from_secs(300);
 
-/// How long this member waits for others that do not answer before it takes part in the Raft group.
+/// Maximum wait for unresponsive members before this node takes part in the Raft group.
 const MEET_MOST: Duration = Duration::from_secs(1);
 
-/// How long a node that starts waits for the durable data of its group, before it serves without.
+/// Maximum wait at startup for the group's durable data. The node then serves without it.
 const JOIN_MOST: Duration = Duration::from_secs(30);
 
-/// Why a node does not take its place among the members.
+/// Error returned when a node fails to join the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum HubError {
-    /// It is going down.
+    /// The node is shutting down.
     #[error(transparent)]
     Rules(#[from] Untold),
-    /// It votes alone, and its store does not let it lead.
+    /// The node is the only voter, and its store does not allow it to become leader.
     #[error(transparent)]
     Store(#[from] muster_raft::OpenError),
 }
 
-/// What a hub is given.
+/// Options for a [`ClusterHub`].
 #[derive(Debug)]
 pub struct HubOptions {
-    /// who this node is
+    /// Id of this node.
     pub id: NodeId,
-    /// `ip:port` of this node in the member list
+    /// This node's `ip:port` in the member list.
     pub address: String,
-    /// key of the sessions
+    /// Pre-shared key for sessions.
     pub psk: Psk,
-    /// the connections
+    /// Connections to the other members.
     pub links: Links,
-    /// the published member list
+    /// The published member list.
     pub members: list::Members,
-    /// the durable rows
+    /// The durable store.
     pub store: Store,
-    /// how many members found the Raft group; none: all of the list, when there are two or more
+    /// Number of members needed to bootstrap the Raft group. `None` means all listed members, and at least
+    /// two.
     pub expect: Option<usize>,
-    /// what else this node answers other members
+    /// Handlers for other requests from members.
     pub answers: Answers,
 }
 
-/// How trying to reach one address goes.
+/// State of the connection attempts to one address.
 #[derive(Default)]
 pub(super) struct Attempt {
-    /// who was found there
+    /// The member found at the address.
     pub(super) id: Option<NodeId>,
-    /// why nobody was, the last time
+    /// Error of the last failed attempt.
     pub(super) error: Option<String>,
     pub(super) failures: u32,
     pub(super) not_before: Option<Instant>,
 }
 
-/// See the module.
+/// Manages this node's connections to the other members.
 pub struct Hub {
     options: HubOptions,
     life: u64,
@@ -86,8 +88,8 @@ pub struct Hub {
     state: Mutex<State>,
     changed: Notify,
     ready: AtomicBool,
-    /// Held from looking at the members until the rules were told. Else of two looks the older one could be told last,
-    /// and the rules would not know of a member to whom everything has to be sent.
+    /// Held from reading the members until the naming loop is notified. Otherwise an older view could be
+    /// delivered last, and the loop would miss a member that needs a full sync.
     following: tokio::sync::Mutex<()>,
 }
 
@@ -95,9 +97,9 @@ pub(super) struct State {
     pub(super) members: Members,
     pub(super) attempts: BTreeMap<String, Attempt>,
     pub(super) dialing: HashSet<String>,
-    /// what each member said of itself, the last time
+    /// The latest report of each member.
     pub(super) reports: BTreeMap<String, Report>,
-    /// as the rules were told last
+    /// The view last delivered to the naming loop.
     view: Option<View>,
 }
 
@@ -108,7 +110,7 @@ impl std::fmt::Debug for Hub {
 }
 
 impl Hub {
-    /// Nothing happens before [`Hub::start`].
+    /// Creates the hub. It is idle until [`ClusterHub::start`].
     pub fn new(options: HubOptions, rules: Arc<dyn Rules>, clock: Clock, tasks: Tasks) -> Arc<Self> {
         let state = State {
             members: Members::new(options.id, &options.address),
@@ -130,10 +132,10 @@ impl Hub {
         })
     }
 
-    /// Accepts and opens connections, and loads what the other members have. Answers when this node may serve.
+    /// Accepts and opens connections, and loads the other members' data. Returns when this node may serve.
     ///
     /// # Errors
-    /// [`HubError`].
+    /// See [`HubError`].
     pub async fn start(self: &Arc<Self>, listener: TcpListener) -> Result<(), HubError> {
         let hub = self.clone();
         self.tasks.spawn("members, in", |stop| async move {
@@ -160,13 +162,13 @@ impl Hub {
         self.follow().await?;
         self.rules.load().await?;
         if timeout(LOAD_MOST, self.options.links.until_loaded()).await.is_err() {
-            tracing::error!("the data of the other members did not arrive; serving without");
+            tracing::error!("timed out loading data from the other members; serving without it");
         }
         Ok(())
     }
 
-    /// Waits until the durable data are those of the group, if there is one that can be reached. Else there is nothing
-    /// to wait for, and the node serves what needs no group.
+    /// Waits until the durable data has caught up with the group. Gives up if no group is reachable; the node
+    /// then serves what does not need one.
     pub async fn until_current(&self) {
         let mut standing = self.options.store.standing();
         let began = Instant::now();
@@ -177,11 +179,11 @@ impl Hub {
             }
         }
         tracing::warn!(
-            "serving without the durable data of the group: see readiness and `muster raft status`"
+            "serving without the group's durable data; check readiness and `muster raft status`"
         );
     }
 
-    /// Whether a majority of the group is there, or a member that can let this one in.
+    /// Returns whether a quorum is connected, or a member that can admit this node.
     fn may_join(&self) -> bool {
         let linked = self.options.links.connected();
         if self.options.store.group().is_none() {
@@ -195,7 +197,7 @@ impl Hub {
         here * 2 > voters.len()
     }
 
-    /// This node serves from now on, and the others are told.
+    /// Marks this node as serving and notifies the other members.
     pub fn ready(self: &Arc<Self>) {
         self.ready.store(true, Ordering::Release);
         let now = self.clock.now();
@@ -233,7 +235,7 @@ impl Hub {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Another start of this node has another one.
+    /// Returns the incarnation, a random number that changes at every start.
     pub(super) fn life(&self) -> u64 {
         self.life
     }
@@ -260,15 +262,15 @@ impl Hub {
         }
     }
 
-    /// This node and the others that were reached.
+    /// Returns this node and the members it has reached.
     pub(super) fn sees(&self) -> BTreeSet<NodeId> {
         let others = self.state().members.view().others.into_keys();
         others.chain([self.options.id]).collect()
     }
 
-    // Members.
+    // Membership.
 
-    /// Follows the list and the clock until the node goes down.
+    /// Tracks the member list and sends due reports until shutdown.
     async fn keep(self: &Arc<Self>) {
         loop {
             let due = self.state().members.next_deadline();
@@ -284,14 +286,14 @@ impl Hub {
             match self.follow().await {
                 Ok(()) => {}
                 Err(Untold::Stopped) => return,
-                // The rules were not told: the next look finds a difference again.
+                // The view was not delivered; clearing it makes the next iteration retry.
                 Err(Untold::Overloaded) => self.state().view = None,
             }
             self.dial();
         }
     }
 
-    /// Takes the newest list over, publishes how its members are doing, and tells the rules.
+    /// Adopts the latest member list, publishes the members' states and notifies the naming loop.
     async fn follow(self: &Arc<Self>) -> Result<(), Untold> {
         let _in_order = self.following.lock().await;
         let list = self.options.members.list().load_full();
@@ -310,15 +312,15 @@ impl Hub {
             state.view = Some(view.clone());
             view
         };
-        tracing::info!(others = ?view.others, "members that this node knows, and whether they serve");
+        tracing::info!(others = ?view.others, "member view changed");
         if self.options.store.group().is_none() {
-            // A group is founded when all know of each other.
+            // Bootstrap requires that all members know of each other.
             self.report_to_all();
         }
         self.rules.see(view).await
     }
 
-    /// Gives the other members the chance to say who this one is not, before it promises them anything.
+    /// Lets the other members reject this node's identity before it votes or acknowledges entries.
     async fn introduce(&self) -> Result<(), HubError> {
         let mut contact = std::pin::pin!(self.first_contact());
         let met = timeout(MEET_MOST, &mut contact).await.is_ok();
@@ -329,7 +331,7 @@ impl Hub {
         Ok(())
     }
 
-    /// Waits until every member was reached, or could not be.
+    /// Waits until every member has been reached or has failed once.
     async fn first_contact(&self) {
         let all_tried = async {
             loop {
@@ -349,11 +351,11 @@ impl Hub {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        // Who has not answered by then is looked after like any member that fails.
+        // Members that have not responded by then are handled like any failing member.
         let _ = timeout(CONNECT_MOST + REPORT_MOST, all_tried).await;
     }
 
-    /// Asks the member at `address` how it is doing.
+    /// Exchanges status reports with the member at `address`.
     fn report(self: &Arc<Self>, address: String) {
         let hub = self.clone();
         self.tasks.spawn("member report", |stop| async move {
@@ -376,25 +378,25 @@ impl Hub {
             (attempt.and_then(|attempt| attempt.id), attempt.and_then(|attempt| attempt.error.clone()))
         };
         let Some(id) = id.filter(|id| self.options.links.get(*id).is_some()) else {
-            return Err(error.unwrap_or_else(|| "no connection".into()));
+            return Err(error.unwrap_or_else(|| "not connected".into()));
         };
         let body = Body::new(own::REPORT, &self.own_report()).map_err(|error| error.to_string())?;
         let answer = self.options.links.call(id, body, REPORT_MOST).await;
         let answer = answer.map_err(|error| error.to_string())?;
-        let report = answer.read().map_err(|_| "it answers something else than it was asked")?;
+        let report = answer.read().map_err(|_| "unexpected response")?;
         Ok((id, report))
     }
 
-    /// Says how this node is doing, and waits for nothing.
+    /// Sends this node's report without waiting for a response.
     pub(super) fn report_to(&self, link: &Link) {
-        // Nobody waits for the answer: the other end reports on its own.
+        // The response is not needed: the peer sends its own report.
         if let Ok(body) = Body::new(own::REPORT, &self.own_report()) {
-            // A full queue: the next report is soon.
+            // If the queue is full, the next report follows soon.
             let _ = link.frames.try_send(Frame::Call { call: u64::MAX, body });
         }
     }
 
-    /// A member reported to us.
+    /// Handles a report from a member.
     pub(super) fn reported(&self, id: NodeId, report: Report) {
         let address = {
             let state = self.state();
@@ -410,7 +412,7 @@ impl Hub {
             tracing::warn!(
                 member = id.0,
                 address = report.address,
-                "a report of a node that is not in the member list"
+                "received report from a node that is not in the member list"
             );
             return;
         }
@@ -433,7 +435,7 @@ impl Hub {
     pub(super) fn failed(&self, address: &str, reason: &str) {
         let changed = self.state().members.failed(address, reason);
         if changed {
-            tracing::warn!(member = address, error = reason, "a member does not answer");
+            tracing::warn!(member = address, error = reason, "member is not responding");
             self.changed.notify_one();
         }
     }

@@ -1,9 +1,9 @@
-//! The other members: one authenticated connection to each, reports over it, and what the rules of naming tell
-//! each other about ephemeral data. What any of it means is decided in `muster_core::cluster`.
+//! Communication between cluster members: one authenticated connection to each, status reports, and
+//! replication of ephemeral data. The protocol logic is in `muster_core::cluster`.
 //!
-//! A connection is a Noise session (`NNpsk0_25519_ChaChaPoly_SHA256`) whose key is the shared secret: both ends
-//! prove that they have it, everything is encrypted, nothing can be replayed, and a stolen secret does not open
-//! what was sent before. It has a port of its own; no other port takes anything from a member.
+//! A connection is a Noise session (`NNpsk0_25519_ChaChaPoly_SHA256`) keyed with the shared secret. It
+//! provides mutual authentication, encryption, replay protection and forward secrecy. Members use a dedicated
+//! port; no other port accepts member traffic.
 
 mod dial;
 mod frame;

@@ -1,4 +1,4 @@
-//! One connection while it lives: what comes in is handed on, what waits goes out.
+//! The read and write tasks of one member connection.
 
 use super::frame::{Frame, Report, own};
 use super::hub::Hub;
@@ -14,14 +14,14 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-/// Silence after which a sign of life is sent.
+/// Idle time after which a keepalive is sent.
 const ALIVE_EVERY: Duration = Duration::from_secs(2);
-/// Silence after which the other end counts as lost.
+/// Time without a message after which the peer is considered lost.
 const SILENCE_MOST: Duration = Duration::from_secs(8);
-/// Time for one message to leave.
+/// Timeout for writing one message.
 const WRITE_MOST: Duration = Duration::from_secs(5);
 
-/// Runs both directions until either ends.
+/// Spawns the tasks of a connection. They run until either direction ends.
 pub(super) fn start(
     tasks: &Tasks,
     hub: &Arc<Hub>,
@@ -33,7 +33,7 @@ pub(super) fn start(
     let (data, received) = mpsc::channel(QUEUE);
     let (from, own) = (link.id, hub.clone());
     tasks.spawn("member link, data", |_| async move {
-        hand_on(&own, from, received).await; // ends with the task below
+        hand_on(&own, from, received).await; // Ends with the read task below.
         Ok(())
     });
     let (ours, own) = (link.clone(), hub.clone());
@@ -44,7 +44,7 @@ pub(super) fn start(
             () = stop.cancelled() => None,
         };
         if let Some(error) = ended {
-            tracing::info!(member = ours.id.0, %error, "the connection to a member ended");
+            tracing::info!(member = ours.id.0, %error, "member connection closed");
         }
         own.links().remove(&ours);
         Ok(())
@@ -54,7 +54,7 @@ pub(super) fn start(
         tokio::select! {
             ended = outgoing(own.links(), writer, waiting) => {
                 if let Err(error) = ended {
-                    tracing::debug!(member = ours.id.0, %error, "a message to a member did not leave");
+                    tracing::debug!(member = ours.id.0, %error, "failed to send message to member");
                 }
             }
             () = ours.closed.cancelled() => {}
@@ -65,12 +65,13 @@ pub(super) fn start(
     });
 }
 
-/// Hands ephemeral data to the rules, in order. Beside the connection, so that nothing else waits for the rules.
+/// Forwards ephemeral data to the naming loop, in order. Runs in its own task so that a slow loop does not
+/// block other messages.
 async fn hand_on(hub: &Hub, from: NodeId, mut data: mpsc::Receiver<Box<Message>>) {
     while let Some(message) = data.recv().await {
         match hub.rules().receive(from, message).await {
             Ok(()) => {}
-            Err(Untold::Overloaded) => tracing::debug!("a message of a member was put off"),
+            Err(Untold::Overloaded) => tracing::debug!("naming loop is overloaded; dropped member message"),
             Err(Untold::Stopped) => return,
         }
     }
@@ -90,9 +91,9 @@ async fn incoming(
             Frame::Alive => {}
             Frame::Refused(refusal) => {
                 hub.store().refused(link.id.0, refusal);
-                return Err(io::Error::other("this node is not taken for the member whose data it has"));
+                return Err(io::Error::other("the peer rejected this node's identity claim"));
             }
-            // The rules are behind: what matters is repeated.
+            // Dropped if the naming loop is behind; the sender retransmits what is needed.
             Frame::Distro(message) => drop(data.try_send(message)),
             Frame::Call { call, body } if body.name == own::REPORT => {
                 let report: Report = body.read().map_err(io::Error::other)?;
@@ -100,7 +101,7 @@ async fn incoming(
                 link.says(&report);
                 let answer = Body::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;
                 hub.reported(link.id, report);
-                // An answer that does not fit is a failed report, which is what it should be.
+                // If the queue is full, the peer rightly counts the report as failed.
                 let _ = link.frames.try_send(Frame::Answer { call, body: answer });
             }
             Frame::Call { call, body } => answer(hub, link, call, body),
@@ -109,10 +110,10 @@ async fn incoming(
     }
 }
 
-/// Answers beside the connection, which has other messages to hand on meanwhile.
+/// Handles a call in its own task, so that the connection keeps reading.
 fn answer(hub: &Arc<Hub>, link: &Link, call: u64, question: Body) {
     let Ok(room) = link.calls.clone().try_acquire_owned() else {
-        tracing::debug!(member = link.id.0, "too many calls of a member: one gets no answer");
+        tracing::debug!(member = link.id.0, "too many concurrent calls from member; dropping one");
         return;
     };
     let (own, link) = (hub.clone(), link.clone());
@@ -124,7 +125,7 @@ fn answer(hub: &Arc<Hub>, link: &Link, call: u64, question: Body) {
             () = stop.cancelled() => return Ok(()),
         };
         if let Some(body) = answer {
-            // Who asked has a deadline.
+            // The caller has a timeout.
             drop(link.frames.try_send(Frame::Answer { call, body }));
         }
         Ok(())
@@ -141,7 +142,7 @@ async fn answered(hub: &Hub, link: &Link, question: Body) -> Option<Body> {
     match hub.store().serve_attached(question.content.as_deref()?, question.attachment).await {
         Ok(answer) => Some(Body::raw(own::RAFT, answer)),
         Err(error) => {
-            tracing::warn!(member = link.id.0, %error, "a call of a member was not answered");
+            tracing::warn!(member = link.id.0, %error, "failed to handle call from member");
             None
         }
     }

@@ -1,4 +1,4 @@
-//! The connections that are up, by member.
+//! The open connections, by member.
 
 use super::frame::{Frame, Report, own};
 use super::subject::{Body, Subject};
@@ -15,33 +15,34 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// Messages that wait for one member. Past it they are dropped: what matters is repeated by the rules.
+/// Maximum number of messages queued for one member. Further ones are dropped; the protocol retransmits what
+/// is needed.
 pub(super) const QUEUE: usize = 256;
-/// Calls of one member that are being answered at once. Past it they get no answer.
+/// Maximum number of concurrent calls from one member. Further ones get no response.
 const CALLS: usize = 4_096;
 
-/// One connection.
+/// A connection to a member.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     pub(super) id: NodeId,
-    /// which start of that node it belongs to
+    /// The peer's incarnation.
     pub(super) life: u64,
-    /// who opened it
+    /// The node that opened the connection.
     pub(super) initiator: NodeId,
     pub(super) frames: mpsc::Sender<Frame>,
     pub(super) closed: CancellationToken,
-    /// room for calls that are being answered
+    /// Permits for inbound calls.
     pub(super) calls: Arc<Semaphore>,
-    /// that it is this member, for as long as the connection lasts; none where its release does not say
+    /// The peer's verified identity, held while the connection lasts. `None` for older releases.
     pub(super) presence: Option<Presence>,
-    /// [`Report::answers_any`] of the other end, once it has reported
+    /// [`StatusReport::accepts_unknown_calls`] of the peer, once it has reported.
     answers_any: Arc<OnceLock<bool>>,
-    /// the same of [`Report::takes_attachments`]
+    /// [`StatusReport::accepts_attachments`] of the peer, once it has reported.
     takes_attachments: Arc<OnceLock<bool>>,
 }
 
 impl Link {
-    /// The other end reported. It is the same process for as long as the connection lives.
+    /// Records the peer's capabilities. They cannot change during a connection.
     pub(super) fn says(&self, report: &Report) {
         self.answers_any.get_or_init(|| report.answers_any);
         self.takes_attachments.get_or_init(|| report.takes_attachments);
@@ -52,41 +53,41 @@ impl Link {
     }
 }
 
-/// Why another member does not say how it is doing.
+/// Error returned when a request to another member fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Silent {
-    /// never
-    #[error("it was not reached since this node started")]
+    /// The member has never been reached.
+    #[error("not reached since this node started")]
     NotMet,
-    /// not now
-    #[error("it is not reached, or does not answer")]
+    /// The member is currently unreachable or did not respond.
+    #[error("unreachable or not responding")]
     NoAnswer,
-    /// it cannot know what it is asked
-    #[error("it runs an older release, which cannot be asked")]
+    /// The member's release does not support the request.
+    #[error("runs an older release that does not support this request")]
     Older,
 }
 
-/// What went over the connections so far.
+/// Traffic counters of all member connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkCounters {
-    /// members there is a connection to
+    /// Number of connected members.
     pub connected: usize,
-    /// bytes that left, before they are sealed
+    /// Bytes sent, before encryption.
     pub sent_bytes: u64,
-    /// bytes that came, after they are opened
+    /// Bytes received, after decryption.
     pub received_bytes: u64,
-    /// messages that no connection took
+    /// Messages dropped because there was no connection or its queue was full.
     pub dropped: u64,
 }
 
-/// See the module. Cheap to clone.
+/// The open connections to other members. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Links(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
     links: Mutex<HashMap<NodeId, Link>>,
-    /// calls of this node, and whom they were sent to
+    /// Outbound calls that await a response, with their targets.
     waiting: Mutex<HashMap<u64, (NodeId, oneshot::Sender<Body>)>>,
     calls: AtomicU64,
     dropped: AtomicU64,
@@ -97,7 +98,7 @@ struct Inner {
 }
 
 impl Links {
-    /// Hands a message over without waiting.
+    /// Queues a message without waiting.
     pub fn send(&self, to: NodeId, message: Box<Message>) {
         let sent = self.get(to).is_some_and(|link| link.frames.try_send(Frame::Distro(message)).is_ok());
         if !sent {
@@ -105,7 +106,7 @@ impl Links {
         }
     }
 
-    /// For metrics.
+    /// Returns the counters for metrics.
     pub fn counters(&self) -> LinkCounters {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let Inner { dropped, sent, received, .. } = &*self.0;
@@ -125,17 +126,17 @@ impl Links {
         self.0.received.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// The first load is over.
+    /// Signals that the initial load has finished.
     pub fn loaded(&self) {
         self.0.loaded.notify_one();
     }
 
-    /// Waits until it is.
+    /// Waits until the initial load has finished.
     pub async fn until_loaded(&self) {
         self.0.loaded.notified().await;
     }
 
-    /// Asks another member. Who asks may stop waiting at any time.
+    /// Calls another member. Cancel safe.
     pub(super) async fn call(&self, to: NodeId, body: Body, within: Duration) -> Result<Body, CallError> {
         let link = self.get(to).filter(|link| body.attachment.is_empty() || link.takes_attachments());
         let link = link.ok_or(CallError::NotSent)?;
@@ -150,10 +151,10 @@ impl Links {
         }
     }
 
-    /// Asks another member about `subject`.
+    /// Sends a request of type `subject` to another member.
     ///
     /// # Errors
-    /// [`Silent`].
+    /// See [`PeerRequestError`].
     pub async fn ask<A: DeserializeOwned>(
         &self,
         to: NodeId,
@@ -170,7 +171,7 @@ impl Links {
             }
         }
         let mut body = Body::new(subject.name, question).map_err(|_| Silent::NoAnswer)?;
-        // what there is nothing to say about is a name alone
+        // A request without content is encoded as its name alone.
         body.content = body.content.filter(|content| content.get() != "null");
         let answer = self.call(to, body, within).await.map_err(|_| Silent::NoAnswer)?;
         match answer.name.as_str() {
@@ -180,23 +181,23 @@ impl Links {
         }
     }
 
-    /// The members that there is a connection to.
+    /// Returns the connected members.
     pub fn connected(&self) -> BTreeSet<u64> {
         self.map().keys().map(|id| id.0).collect()
     }
 
-    /// An answer came.
+    /// Delivers a response to its caller.
     pub(super) fn answered(&self, from: NodeId, call: u64, answer: Body) {
         let mut waiting = self.waiting();
         if waiting.get(&call).is_some_and(|(asked, _)| *asked == from)
             && let Some((_, sender)) = waiting.remove(&call)
         {
-            // Who asked may have given up.
+            // The caller may have timed out.
             let _ = sender.send(answer);
         }
     }
 
-    /// Waits until a connection came or went.
+    /// Waits until a connection is added or removed.
     pub(super) async fn changed(&self) {
         self.0.changed.notified().await;
     }
@@ -205,8 +206,10 @@ impl Links {
         self.map().get(&id).cloned()
     }
 
-    /// Takes a new connection in, unless there is a better one. Of two between the same nodes both ends keep the
-    /// one that the lower id opened; a connection to a former life of the node is worth nothing.
+    /// Registers a new connection unless a preferred one exists.
+    ///
+    /// Of two connections between the same nodes, both sides keep the one opened by the lower id. A
+    /// connection to a previous incarnation is always replaced.
     pub(super) fn admit(
         &self,
         this: NodeId,
@@ -236,7 +239,7 @@ impl Links {
         Some((link, waiting))
     }
 
-    /// The connection is over.
+    /// Closes and unregisters a connection.
     pub(super) fn remove(&self, link: &Link) {
         link.closed.cancel();
         let mut links = self.map();
@@ -244,7 +247,7 @@ impl Links {
             links.remove(&link.id);
         }
         drop(links);
-        // Whatever was asked over it is not answered any more.
+        // Fail the pending calls to this member.
         self.waiting().retain(|_, (asked, _)| *asked != link.id);
         self.0.changed.notify_one();
     }
@@ -283,7 +286,7 @@ impl Transport for Links {
     }
 }
 
-/// A call that somebody waits for.
+/// Removes a pending call when dropped.
 struct Waits<'a> {
     links: &'a Links,
     call: u64,
@@ -350,7 +353,7 @@ mod tests {
             answer(call, 9);
         });
         assert_eq!(answered.unwrap().get(), "1");
-        // the connection ends: nobody waits for its deadline
+        // Closing the connection fails the call before its timeout.
         let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), most), async {
             queue.recv().await.unwrap();
             links.remove(&link);

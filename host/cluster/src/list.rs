@@ -1,4 +1,4 @@
-//! The published member list: this node first, then the others as the lookup found them.
+//! The published member list: this node first, then the members found by the lookup.
 
 use arc_swap::ArcSwap;
 use muster_base::member::{Member, MemberState};
@@ -12,29 +12,29 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Key in `extendInfo` for the date of a member's last report.
 pub(super) const LAST_REFRESH_TIME: &str = "lastRefreshTime";
 
-/// The member list. Cheap to clone; readers of [`Members::list`] see every change.
+/// The member list. Cheap to clone; readers of [`MemberList::list`] see every change.
 #[derive(Clone, Debug)]
 pub struct Members {
     list: Arc<ArcSwap<Vec<Member>>>,
     writer: Arc<Mutex<Member>>,
-    /// other addresses of this node that lists have had
+    /// Other addresses under which this node has been listed.
     also: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Members {
-    /// Only this node, which is still starting.
+    /// Creates a list with only this node, in the starting state.
     pub fn new(host: &str, port: u16) -> Self {
         let this = Member::new(host, port, MemberState::Starting);
         let list = Arc::new(ArcSwap::from_pointee(vec![this.clone()]));
         Self { list, writer: Arc::new(Mutex::new(this)), also: Arc::default() }
     }
 
-    /// What readers see.
+    /// Returns the shared list for readers.
     pub fn list(&self) -> Arc<ArcSwap<Vec<Member>>> {
         self.list.clone()
     }
 
-    /// This node serves from now on.
+    /// Marks this node as serving.
     pub fn ready(&self) {
         let mut this = self.this();
         this.state = MemberState::Up;
@@ -43,7 +43,7 @@ impl Members {
         self.list.store(Arc::new(members));
     }
 
-    /// What this node says of itself beside its version.
+    /// Sets an `extendInfo` entry of this node.
     pub fn tell(&self, key: &str, value: serde_json::Value) {
         let mut this = self.this();
         if this.extend_info.get(key) == Some(&value) {
@@ -55,7 +55,7 @@ impl Members {
         self.list.store(Arc::new(members));
     }
 
-    /// Who this node is.
+    /// Sets the id of this node.
     pub fn identify(&self, id: NodeId) {
         let mut this = self.this();
         this.id = Some(id);
@@ -64,7 +64,7 @@ impl Members {
         self.list.store(Arc::new(members));
     }
 
-    /// This address leads back to this node, under whatever name: it is no other member.
+    /// Records that `address` refers to this node, and removes it from the other members.
     pub fn is_also(&self, address: &str) {
         let _writing = self.this();
         self.also().insert(address.to_owned());
@@ -75,8 +75,9 @@ impl Members {
         self.list.store(Arc::new(members));
     }
 
-    /// Takes over what a lookup found. Members that stay keep what is known of them. Answers whether this node
-    /// was among them; it is a member in any case.
+    /// Replaces the list with a lookup result. Remaining members keep their state.
+    ///
+    /// Returns whether the result included this node, which stays a member either way.
     pub fn found(&self, found: &[FoundMember]) -> bool {
         let this = self.this();
         let known: BTreeMap<String, Member> =
@@ -101,7 +102,7 @@ impl Members {
         named
     }
 
-    /// How many members beside this node a list names.
+    /// Returns the number of members in `found` other than this node.
     pub fn others_in(&self, found: &[FoundMember]) -> usize {
         let (own, port) = {
             let this = self.this();
@@ -112,7 +113,7 @@ impl Members {
         named.iter().filter(|address| **address != own && !also.contains(*address)).count()
     }
 
-    /// Shows how the other members are doing, and what they say of themselves.
+    /// Publishes the other members' states and reported metadata.
     pub fn update(
         &self,
         peers: &BTreeMap<String, Peer>,

@@ -1,4 +1,4 @@
-//! Requests to the other members on behalf of an operator, with a record of those that did not answer.
+//! Requests to the other members on behalf of an operator, with a record of those that did not respond.
 
 use crate::links::{Links, Silent};
 use crate::roster::Roster;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Time for a member to answer. Source: Nacos's default request timeout.
+/// Timeout for a member's response. Source: Nacos's default request timeout.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a response whose length depends on the data. It shares its connection with Raft's heartbeats.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
@@ -39,7 +39,7 @@ impl MissingMember {
 /// A result for the whole cluster. Serializes as the object `value`, plus `missingMembers` if it is incomplete.
 #[derive(Debug, Serialize)]
 pub struct Aggregated<T> {
-    /// What the members that answered know.
+    /// The combined result of the members that responded.
     #[serde(flatten)]
     pub value: T,
     /// Empty if the result is complete.
@@ -48,7 +48,7 @@ pub struct Aggregated<T> {
 }
 
 impl<T> Aggregated<T> {
-    /// Wraps a result that lacks nothing.
+    /// Wraps a complete result.
     pub fn complete(value: T) -> Self {
         Self { value, missing: Vec::new() }
     }
@@ -70,7 +70,7 @@ pub struct PeerResponse<A> {
     pub value: A,
 }
 
-/// The start of a list: as much as fits into one response between members.
+/// A list truncated to fit into one response between members.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct BoundedList<T> {
     /// The items that fit.
@@ -138,7 +138,7 @@ impl Peers {
     /// Sends a request to one other member.
     ///
     /// # Errors
-    /// The member is unreachable, does not answer in time, or runs a release that does not know `subject`.
+    /// The member is unreachable, times out, or runs a release that does not support `subject`.
     pub async fn ask<A: DeserializeOwned>(
         &self,
         id: NodeId,

@@ -1,4 +1,4 @@
-//! The member list as people are shown it.
+//! The member list as displayed to operators.
 
 use crate::list::LAST_REFRESH_TIME;
 use arc_swap::ArcSwap;
@@ -8,7 +8,7 @@ use muster_base::status::{NodeStatus, Status};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// Reads the member list, with this node in the state that it computed of itself. Cheap to clone.
+/// Read-only view of the member list, with this node's current status. Cheap to clone.
 #[derive(Clone)]
 pub struct Roster {
     list: Arc<ArcSwap<Vec<Member>>>,
@@ -23,32 +23,32 @@ impl std::fmt::Debug for Roster {
 }
 
 impl Roster {
-    /// Of a list whose first member is this node.
+    /// Creates a view of `list`, whose first member is this node.
     pub fn new(list: Arc<ArcSwap<Vec<Member>>>, status: Arc<NodeStatus>, clock: Clock) -> Self {
         Self { list, status, clock }
     }
 
-    /// How many members there are, this node among them.
+    /// Returns the number of members, including this node.
     pub fn len(&self) -> usize {
         self.list.load().len()
     }
 
-    /// Whether there is none, which is never so while a node runs.
+    /// Returns whether the list is empty, which never happens on a running node.
     pub fn is_empty(&self) -> bool {
         self.list.load().is_empty()
     }
 
-    /// `ip:port` of this node.
+    /// Returns this node's `ip:port`.
     pub fn address(&self) -> String {
         self.list.load().first().map(|member| member.address.clone()).unwrap_or_default()
     }
 
-    /// This node.
+    /// Returns this node.
     pub fn own(&self) -> Option<Member> {
         self.list.load().first().cloned().map(|member| self.refreshed(member))
     }
 
-    /// The members that `wanted` keeps, this node first.
+    /// Returns the members that match `predicate`, this node first.
     pub fn members(&self, wanted: impl Fn(&Member) -> bool) -> Vec<Member> {
         let list = self.list.load();
         let fresh = list.iter().enumerate().map(|(at, member)| match at {
@@ -69,7 +69,7 @@ impl Roster {
     }
 }
 
-/// Removes the leader from the last report of a member that no longer answers: it may have named itself.
+/// Removes the leader from the last report of an unresponsive member, which may have named itself.
 fn without_stale_leader(mut member: Member) -> Member {
     if matches!(member.state, MemberState::Suspicious | MemberState::Down)
         && let Some(raft) = member.extend_info.get_mut("raftMetaData")

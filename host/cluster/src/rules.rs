@@ -1,30 +1,30 @@
-//! The rules that members tell each other about, as a hub reaches them.
+//! The interface through which the hub delivers events to the naming loop.
 
 use futures_util::future::BoxFuture;
 use muster_core::cluster::{Message, NodeId, View};
 
-/// The rules were not told.
+/// Error returned when an event cannot be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Untold {
-    /// they have more to do than they get done
+    /// The naming loop is overloaded.
     #[error("the node is overloaded, try again later")]
     Overloaded,
-    /// the node is going down
+    /// The node is shutting down.
     #[error("the node is shutting down")]
     Stopped,
 }
 
-/// What came of telling them.
+/// The result of delivering an event.
 pub type Telling<'a> = BoxFuture<'a, Result<(), Untold>>;
 
-/// Whoever owns what members copy to each other. What any of it means is decided in `muster_core`.
+/// The owner of the replicated ephemeral data. The protocol logic is in `muster_core`.
 pub trait Rules: Send + Sync {
-    /// Another member sent this.
+    /// Handles a message from another member.
     fn receive(&self, from: NodeId, message: Box<Message>) -> Telling<'_>;
-    /// There is a new connection to a member.
+    /// Handles a new connection to a member.
     fn linked(&self, to: NodeId) -> Telling<'_>;
-    /// Who is there, as this node sees it.
+    /// Updates this node's view of the members.
     fn see(&self, view: View) -> Telling<'_>;
-    /// Everything that the others have is wanted.
+    /// Starts the initial load from the other members.
     fn load(&self) -> Telling<'_>;
 }

@@ -1,8 +1,8 @@
 //! An authenticated, encrypted stream between two nodes.
 //!
-//! On the wire: each end begins with `MUSTER`, 0 and the version of the protocol; then the two messages of the
-//! handshake, which carry who each end is; then sealed chunks. Everything after the beginning is `length (2 bytes,
-//! big endian), that many bytes`.
+//! Wire format: each side sends a preamble (`MUSTER`, 0, protocol version). The two handshake messages
+//! follow, carrying the identities, then encrypted chunks. Everything after the preamble has a 2-byte
+//! big-endian length prefix.
 
 use muster_base::secret::{Secret, is_sample};
 use muster_raft::Claim;
@@ -15,35 +15,36 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-/// The pattern and its parts. See <https://noiseprotocol.org/noise.html>, section 9.
+/// Handshake pattern and primitives. See <https://noiseprotocol.org/noise.html>, section 9.
 const NOISE: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
-/// Begins every connection; the last byte is the version.
+/// First bytes of every connection; the last one is the protocol version.
 const GREETING: [u8; 8] = [b'M', b'U', b'S', b'T', b'E', b'R', 0, 1];
-/// Longest Noise message, bytes.
+/// Maximum size of a Noise message.
 const CHUNK: usize = 65_535;
-/// Bytes of a chunk that are not content: the tag, and whether more follows.
+/// Bytes added to each chunk: the authentication tag and the continuation flag.
 const OVERHEAD: usize = 16 + 1;
-/// Shortest shared secret, bytes. A shorter one could be guessed from a recorded handshake.
+/// Minimum length of the shared secret. A shorter one could be brute-forced from a recorded handshake.
 const SECRET_LEAST: usize = 16;
-/// Largest message of several chunks, bytes.
+/// Maximum size of a reassembled message.
 const MESSAGE_MOST: usize = 64 << 20;
 
-/// The shared secret protects nothing.
+/// Error returned for an insecure shared secret.
 #[derive(Debug, thiserror::Error)]
 pub enum WeakSecret {
-    /// it could be guessed
+    /// The secret is short enough to guess.
     #[error(
-        "cluster.secret: must have at least {SECRET_LEAST} characters, such as `openssl rand -base64 32` makes"
+        "cluster.secret: must have at least {SECRET_LEAST} characters; generate one with `openssl \
+         rand -base64 32`"
     )]
     Short,
-    /// it is in manuals
+    /// The secret is a published example.
     #[error(
-        "cluster.secret: this one is in manuals, so that everybody knows it: `openssl rand -base64 32` makes another"
+        "cluster.secret: this value is a published example; generate a new one with `openssl rand -base64 32`"
     )]
     Sample,
 }
 
-/// The key of all sessions.
+/// The pre-shared key of all sessions.
 #[derive(Clone)]
 pub struct Psk(Arc<[u8; 32]>);
 
@@ -54,10 +55,10 @@ impl std::fmt::Debug for Psk {
 }
 
 impl Psk {
-    /// From the shared secret.
+    /// Derives the key from the shared secret.
     ///
     /// # Errors
-    /// [`WeakSecret`].
+    /// See [`WeakSecret`].
     pub fn new(secret: &Secret) -> Result<Self, WeakSecret> {
         let text = secret.reveal();
         if text.len() < SECRET_LEAST {
@@ -71,36 +72,36 @@ impl Psk {
     }
 }
 
-/// Who an end of a connection is.
+/// The identity that each side sends in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
-    /// member id
+    /// Member id.
     pub(super) id: u64,
-    /// drawn at every start: another one is another life of the same node
+    /// Random number that changes at every start.
     pub(super) life: u64,
-    /// `ip:port` by which it is in the member list
+    /// Its `ip:port` in the member list.
     pub(super) address: String,
-    /// whose data it has, and since when; none from a release that does not say
+    /// Identifies whose data directory it has, and since when. `None` from older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) claim: Option<Claim>,
 }
 
-/// Why there is no session.
+/// Error returned when the handshake fails.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HandshakeError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("it is no member port, or speaks another version of the protocol than {}", GREETING[7])]
+    #[error("the peer is not a member port, or does not speak protocol version {}", GREETING[7])]
     Greeting,
-    #[error("it does not have the same cluster.secret")]
+    #[error("the peer does not have the same cluster.secret")]
     Secret,
-    #[error("it says nothing sensible of itself: {0}")]
+    #[error("invalid hello from the peer: {0}")]
     Hello(serde_json::Error),
     #[error("noise: {0}")]
     Noise(snow::Error),
 }
 
-/// Opens a session on a connection that this node made.
+/// Performs the handshake on an outbound connection.
 pub(super) async fn initiate(
     mut stream: TcpStream,
     psk: &Psk,
@@ -113,7 +114,7 @@ pub(super) async fn initiate(
     stream.write_all(&GREETING).await?;
     write_chunk(&mut stream, &buffer[..length]).await?;
     greeted(&mut stream).await?;
-    // An end with another secret closes here, without a word.
+    // A peer with a different secret closes the connection here without a response.
     let answer = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::Secret,
         _ => HandshakeError::Io(error),
@@ -121,7 +122,7 @@ pub(super) async fn initiate(
     finish(stream, noise, &answer)
 }
 
-/// Answers a connection that another node made.
+/// Performs the handshake on an inbound connection.
 pub(super) async fn respond(
     mut stream: TcpStream,
     psk: &Psk,
@@ -196,18 +197,18 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// The next message.
+    /// Reads the next message.
     pub(super) async fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut message = Vec::new();
         let mut plain = vec![0; CHUNK];
         loop {
             let sealed = read_chunk(&mut self.stream, &mut self.buffer).await?;
             let opened = self.noise.read_message(self.nonce, &sealed, &mut plain);
-            let length = opened.map_err(|_| invalid("a chunk was changed on its way"))?;
+            let length = opened.map_err(|_| invalid("chunk failed authentication"))?;
             self.nonce += 1;
-            let [more, content @ ..] = &plain[..length] else { return Err(invalid("an empty chunk")) };
+            let [more, content @ ..] = &plain[..length] else { return Err(invalid("empty chunk")) };
             if message.len() + content.len() > MESSAGE_MOST {
-                return Err(invalid("a message is too large"));
+                return Err(invalid("message is too large"));
             }
             message.extend_from_slice(content);
             if *more == 0 {
@@ -229,7 +230,7 @@ impl Writer {
     /// Sends one message.
     pub(super) async fn write(&mut self, message: &[u8]) -> io::Result<()> {
         if message.len() > MESSAGE_MOST {
-            return Err(invalid("a message is too large"));
+            return Err(invalid("message is too large"));
         }
         let mut parts = message.chunks(CHUNK - OVERHEAD).peekable();
         let mut plain = Vec::with_capacity(message.len().min(CHUNK));

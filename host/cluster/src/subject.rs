@@ -1,4 +1,4 @@
-//! What members ask each other beside what this crate does itself. Whoever can answer says so by name.
+//! Requests between members that other crates define, and their handlers, registered by name.
 
 use futures_util::future::BoxFuture;
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
@@ -9,22 +9,22 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Something to ask another member.
+/// A type of request between members.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject {
-    /// its name on the wire
+    /// Name on the wire.
     pub name: &'static str,
-    /// whether members of every release know it. Others are asked only when they answer what they do not know: a release
-    /// that does not ends the connection
+    /// Whether every release supports it. Other requests are sent only to members that accept unknown calls;
+    /// older releases would close the connection.
     pub is_old: bool,
 }
 
-/// A name, and what is said with it: `"status"` or `{"look":…}`.
+/// A name with optional content: `"status"` or `{"look":…}`.
 #[derive(Clone, Debug)]
 pub(crate) struct Body {
     pub(crate) name: String,
     pub(crate) content: Option<Box<RawValue>>,
-    /// bytes that travel behind the JSON of a call; see `Frame::encode`
+    /// Raw bytes sent after the JSON of a call; see `MemberFrame::encode`.
     pub(crate) attachment: Vec<u8>,
 }
 
@@ -33,12 +33,12 @@ impl Body {
         Ok(Self::raw(name, to_raw_value(content)?))
     }
 
-    /// With content that is JSON already.
+    /// Creates a body from encoded JSON.
     pub(crate) fn raw(name: &str, content: Box<RawValue>) -> Self {
         Self { content: Some(content), ..Self::bare(name) }
     }
 
-    /// Without anything to say.
+    /// Creates a body without content.
     pub(crate) fn bare(name: &str) -> Self {
         Self { name: name.to_owned(), content: None, attachment: Vec::new() }
     }
@@ -68,7 +68,7 @@ impl<'de> Deserialize<'de> for Body {
             type Value = Body;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a name, or an object with one")
+                f.write_str("a name, or an object with one key")
             }
 
             fn visit_str<E: Error>(self, name: &str) -> Result<Body, E> {
@@ -77,9 +77,9 @@ impl<'de> Deserialize<'de> for Body {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Body, A::Error> {
                 let (name, content) =
-                    map.next_entry()?.ok_or_else(|| A::Error::custom("an object without a name"))?;
+                    map.next_entry()?.ok_or_else(|| A::Error::custom("empty object"))?;
                 if map.next_key::<serde::de::IgnoredAny>()?.is_some() {
-                    return Err(A::Error::custom("an object with several names"));
+                    return Err(A::Error::custom("object with more than one key"));
                 }
                 Ok(Body { name, content: Some(content), attachment: Vec::new() })
             }
@@ -88,10 +88,10 @@ impl<'de> Deserialize<'de> for Body {
     }
 }
 
-/// Makes an answer; none where there is none to give, and whoever asked waits for his deadline.
+/// Produces a response. With `None`, nothing is sent and the caller times out.
 type Answerer = Arc<dyn Fn(Body) -> BoxFuture<'static, Option<Body>> + Send + Sync>;
 
-/// What this node answers other members.
+/// This node's handlers for requests from other members.
 #[derive(Clone, Default)]
 pub struct Answers(BTreeMap<&'static str, Answerer>);
 
@@ -102,7 +102,7 @@ impl fmt::Debug for Answers {
 }
 
 impl Answers {
-    /// Answers questions of `subject` with what `answer` makes of them; none is no answer.
+    /// Registers the handler for `subject`. If it returns `None`, no response is sent.
     pub fn on<Q, A, F>(&mut self, subject: Subject, answer: impl Fn(Q) -> F + Send + Sync + 'static)
     where
         Q: DeserializeOwned,
@@ -117,7 +117,7 @@ impl Answers {
                     Box::pin(async move { Body::new(name, &answer.await?).ok() })
                 }
                 Err(error) => {
-                    tracing::warn!(subject = name, %error, "a question of a member cannot be read");
+                    tracing::warn!(subject = name, %error, "failed to decode request from member");
                     Box::pin(std::future::ready(None))
                 }
             }

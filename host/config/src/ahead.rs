@@ -1,4 +1,4 @@
-//! Uploads large content ahead of the command that publishes it.
+//! Chunked upload of large content, ahead of the command that publishes it.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_core::config::{Act, Given, GrayRule, Md5, Pieces};
@@ -7,30 +7,30 @@ use muster_core::persist::{Command, MAX_INLINE, UploadAct, split};
 use muster_raft::{ProposeError, Store};
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Uploads of one node at a time.
+/// Maximum number of concurrent uploads per node.
 const PLACES: usize = 4;
-/// Chunks on their way at a time: other writes go between them.
+/// Kept low so that other writes interleave with the chunks.
 const AT_ONCE: usize = 2;
 
-/// The places of this node.
+/// The upload slots of this node.
 #[derive(Default)]
 pub(crate) struct Ahead([Mutex<()>; PLACES]);
 
-/// Content that was uploaded. Nobody else has its place until this is dropped.
+/// A completed upload. It holds its slot until dropped.
 pub(crate) struct Sent<'a> {
     form: Form,
     _place: MutexGuard<'a, ()>,
 }
 
 enum Form {
-    /// the id of an upload
+    /// The upload id.
     Chunks(u64),
-    /// while a voter's release knows no chunks
+    /// Legacy format, used while any voter's release lacks chunked uploads.
     Pieces(Pieces),
 }
 
 impl Sent<'_> {
-    /// The act that publishes it.
+    /// Returns the operation that publishes the content.
     pub(crate) fn act(
         &self,
         md5: Md5,

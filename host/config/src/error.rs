@@ -4,52 +4,52 @@ use crate::syntax::Mistake;
 use muster_core::config::{Kind, Over, Unfit};
 use muster_raft::{GetError, ProposeError};
 
-/// Why something was not published.
+/// Error from publishing or another write.
 #[derive(Debug, thiserror::Error)]
 pub enum PublishError {
-    /// it may not be
+    /// The configuration failed validation.
     #[error(transparent)]
     Unfit(#[from] Unfit),
-    /// it is not what its type says, and such texts are refused
-    #[error("the text is no {}: {mistake}", kind.word())]
+    /// The content has a syntax error, and the settings reject such content.
+    #[error("the content is not valid {}: {mistake}", kind.word())]
     Syntax {
-        /// what it should be
+        /// The expected type.
         kind: Kind,
-        /// where it is not
+        /// The syntax error.
         mistake: Mistake,
     },
-    /// reading it did not end
-    #[error("the text could not be checked")]
+    /// The syntax check did not complete.
+    #[error("failed to check the content's syntax")]
     Judge,
-    /// it has another version than the one that was asked for
+    /// The current MD5 differs from the expected one.
     #[error("Cas publish fail, server md5 may have changed.")]
     Conflict,
-    /// it has as many gray versions as there may be
+    /// The configuration has the maximum number of gray versions.
     #[error("gray config version is over max count :{}", muster_core::config::MOST_GRAY)]
     TooMany,
-    /// a quota does not allow it
+    /// A quota would be exceeded.
     #[error(transparent)]
     Over(#[from] Over),
-    /// a part of its text was lost on the way
-    #[error("the text did not arrive as a whole: publish it again")]
+    /// A chunk of the content was lost during upload.
+    #[error("the content upload was incomplete: publish it again")]
     Torn,
-    /// it could not be made durable
+    /// The change could not be committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
 }
 
-/// Why something was not read.
+/// Error from reading a configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// the storage failed
+    /// The storage failed.
     #[error(transparent)]
     Get(#[from] GetError),
-    /// it changes faster than it can be read
+    /// The configuration changes faster than it can be read.
     #[error("requested file is being modified, please try later.")]
     Busy,
-    /// this node does not have it, but may have missed its publication
+    /// The configuration was not found, but this node may have missed its publication.
     #[error(
-        "the durable data of this node are not up to date, so this configuration may exist: ask another member"
+        "the durable data of this node are not up to date, so the configuration may exist: try another member"
     )]
     NotCurrent,
 }

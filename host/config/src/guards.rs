@@ -77,7 +77,7 @@ pub(crate) enum GuardError {
         "betaIps lists no address: list IP addresses separated by commas, or omit it to publish to all clients"
     )]
     NoAddress,
-    #[error("grayLabels is a list such as region=eu,zone=a")]
+    #[error("grayLabels must be a list such as region=eu,zone=a")]
     Labels,
     #[error("casMd5 has characters that are not ASCII: send the 32 hexadecimal digits of the MD5")]
     Md5,
@@ -180,7 +180,7 @@ impl<'a> Guards<'a> {
         Ok(Some((field, rule)))
     }
 
-    /// Returns the gray version that `of_rule`, `grayName` and `beta` name, if they agree.
+    /// Returns the gray version that `from_rule`, `grayName` and `beta` name, if they agree.
     fn take_version(
         &mut self,
         of_rule: Option<(Field, String)>,

@@ -7,18 +7,18 @@ use muster_core::persist::{Row, RowKey};
 use muster_raft::PastPage;
 
 impl Configs {
-    /// A page of the past of `key`, newest first.
+    /// Returns a page of the history of `key`, newest first.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn past(&self, key: &ConfigKey, skip: usize, take: usize) -> Result<PastPage, ReadError> {
         Ok(self.store.past(key, skip, take).await?)
     }
 
-    /// The record `number` of the past of `key`, with its text; none where it is that of another one, or there is none.
+    /// Returns history record `number` with its content, or `None` if `key` has no such record.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn past_text(&self, key: &ConfigKey, number: u64) -> Result<Option<(Past, String)>, ReadError> {
         let Some(past) = self.past_record(key, number).await? else { return Ok(None) };
         integrity::verify_history(&self.store, number, &past).await?;
@@ -40,10 +40,10 @@ impl Configs {
         })
     }
 
-    /// Whose record `number` of the past is.
+    /// Returns the configuration to which history record `number` belongs.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn past_owner(&self, number: u64) -> Result<Option<ConfigKey>, ReadError> {
         Ok(match self.store.get(&RowKey::PastPlace(number)).await? {
             Some(Row::PastPlace(place)) => Some(place.key),

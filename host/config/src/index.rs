@@ -1,4 +1,4 @@
-//! What there is, in memory, and who listens to what.
+//! In-memory index of configurations and their listeners.
 
 use dashmap::DashMap;
 use muster_core::config::{Config, ConfigKey, Holding, Md5, Namespace, Over, Quota, Quotas, Reader, Scope};
@@ -11,33 +11,33 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio_util::sync::CancellationToken;
 
-/// Waits for changes.
+/// Receives configuration changes.
 pub trait Listener: Send + Sync {
-    /// `key` changed from `before` to `after`. Must not wait.
+    /// Called when `key` changes from `before` to `after`. Must not block.
     fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>);
 
-    /// Whether this is its address.
+    /// Returns whether the client has this address.
     fn is_at(&self, ip: &str) -> bool;
 
-    /// Who it is, and what it has of `key`, which is `config` now.
+    /// Describes the client and its version of `key`, whose current state is `config`.
     fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard>;
 }
 
-/// A client that listens.
+/// A client that listens to a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heard {
-    /// to this
+    /// The configuration.
     pub key: ConfigKey,
-    /// its address
+    /// The client's address.
     pub ip: String,
-    /// of the text that it said it has; blank for none
+    /// The MD5 that the client reported; empty if it has no content.
     pub md5: String,
-    /// how the text that it has stands to today's; none from a member of a release that does not say it
+    /// How the client's version compares with the current one. `None` from members of older releases.
     #[serde(default)]
     pub holding: Option<Holding>,
 }
 
-/// Hears of a configuration that there is now, or no more.
+/// Called when a configuration is created or deleted.
 type Appearance = dyn Fn(&ConfigKey, bool) + Send + Sync;
 type Listeners = HashMap<u64, Arc<dyn Listener>>;
 /// The configurations of a namespace that have a formal version, by id.
@@ -55,7 +55,8 @@ impl Drop for Reservation<'_> {
     }
 }
 
-/// Follows the store. Made before the store is opened, so that nothing is missed.
+/// Index of configurations, updated from the store. Create it before opening the store, so that it misses no
+/// change.
 #[derive(Default)]
 pub struct Index {
     configs: DashMap<ConfigKey, Arc<Config>>,
@@ -70,7 +71,7 @@ pub struct Index {
 
 impl std::fmt::Debug for Index {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Index").field("configs", &self.configs.len()).finish_non_exhaustive()
+        f.debug_struct("ConfigIndex").field("configs", &self.configs.len()).finish_non_exhaustive()
     }
 }
 
@@ -79,7 +80,7 @@ impl Follow for Index {
         for Change { key, row } in changes {
             match (key, row) {
                 (RowKey::Config(key), Some(Row::Config(config))) => {
-                    // Its past is looked up in the store.
+                    // History is read from the store instead.
                     self.put(&key, Some(Arc::new(Config { appended: Vec::new(), ..*config })));
                 }
                 (RowKey::Config(key), _) => self.put(&key, None),
@@ -124,7 +125,7 @@ impl Index {
         {
             tell(key, is);
         }
-        // Taken out first: a listener may register or leave while it is told.
+        // Copy first: a listener may register or unregister while it is notified.
         let told: Vec<_> =
             self.listeners.get(key).map(|all| all.values().cloned().collect()).unwrap_or_default();
         for listener in told {
@@ -142,33 +143,33 @@ impl Index {
         self.listings.remove_if(key.namespace(), |_, listing| listing.is_empty());
     }
 
-    /// The configuration `key`.
+    /// Returns the configuration `key`.
     pub fn get(&self, key: &ConfigKey) -> Option<Arc<Config>> {
         self.configs.get(key).map(|config| config.clone())
     }
 
-    /// The MD5 of what `reader` sees of `key`; blank when it sees nothing.
+    /// Returns the MD5 of the version of `key` visible to `reader`, or an empty string.
     pub fn md5(&self, key: &ConfigKey, reader: Reader<'_>) -> String {
         let config = self.get(key);
         seen(config.as_deref(), reader).map(|md5| md5.to_string()).unwrap_or_default()
     }
 
-    /// How many there are.
+    /// Returns the number of configurations.
     pub fn len(&self) -> usize {
         self.configs.len()
     }
 
-    /// How many somebody listens to.
+    /// Returns the number of configurations that have listeners.
     pub fn listened(&self) -> usize {
         self.listeners.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no configurations.
     pub fn is_empty(&self) -> bool {
         self.configs.is_empty()
     }
 
-    /// How many with a formal version each namespace has.
+    /// Returns the number of configurations with a formal version, by namespace.
     pub fn counts(&self) -> BTreeMap<String, usize> {
         self.listings.iter().map(|listing| (listing.key().clone(), listing.len())).collect()
     }
@@ -178,7 +179,7 @@ impl Index {
         self.listings.get(namespace).map_or(0, |listing| listing.len())
     }
 
-    /// What was set for `scope`, and how many configurations it has.
+    /// Returns the quota and the number of configurations of `scope`.
     pub fn quota(&self, scope: &Scope) -> (Quota, usize) {
         self.quotas().of(scope)
     }
@@ -213,7 +214,7 @@ impl Index {
         (listing.len(), wanted.map(|((_, key), config)| (key.clone(), config.clone())).collect())
     }
 
-    /// The configurations with these ids, as far as there are any.
+    /// Returns the keys of the configurations with these ids, skipping unknown ids.
     pub fn by_ids(&self, ids: &HashSet<u64>) -> Vec<ConfigKey> {
         let wanted = self.configs.iter().filter(|config| ids.contains(&config.id));
         wanted.map(|config| config.key().clone()).collect()
@@ -224,17 +225,17 @@ impl Index {
         all.iter().map(|(id, namespace)| (id.clone(), namespace.clone())).collect()
     }
 
-    /// A number for a listener.
+    /// Allocates a listener id.
     pub fn draw(&self) -> u64 {
         self.last.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Tells `listener` of changes of `key` from now on.
+    /// Registers `listener` for changes of `key`.
     pub fn listen(&self, key: &ConfigKey, number: u64, listener: Arc<dyn Listener>) {
         self.listeners.entry(key.clone()).or_default().insert(number, listener);
     }
 
-    /// Tells it no more.
+    /// Unregisters a listener from `key`.
     pub fn leave(&self, key: &ConfigKey, number: u64) {
         if let Some(mut all) = self.listeners.get_mut(key) {
             all.remove(&number);
@@ -242,12 +243,13 @@ impl Index {
         self.listeners.remove_if(key, |_, all| all.is_empty());
     }
 
-    /// `tell` hears of each configuration that there is from now on (true), or no more. The first one that asks for it does.
+    /// Sets the callback for created (`true`) and deleted (`false`) configurations. Only the first call has
+    /// an effect.
     pub fn on_appearance(&self, tell: impl Fn(&ConfigKey, bool) + Send + Sync + 'static) {
         drop(self.appearances.set(Box::new(tell)));
     }
 
-    /// Whether `key` has a text for everybody.
+    /// Returns whether `key` has a formal version.
     pub fn has(&self, key: &ConfigKey) -> bool {
         self.configs.get(key).is_some_and(|config| config.formal.is_some())
     }
@@ -258,7 +260,7 @@ impl Index {
         listing.keys().map(|(_, key)| key).filter(|key| wants(key)).take(most).cloned().collect()
     }
 
-    /// Who listens to `key`.
+    /// Returns the listeners of `key`.
     pub fn listening(&self, key: &ConfigKey) -> Vec<Heard> {
         let (config, all) = (self.get(key), self.listeners.get(key));
         let all = all.iter().flat_map(|all| all.values());
@@ -278,7 +280,7 @@ impl Index {
         heard.take(most).collect()
     }
 
-    /// Answers all that wait: the node is going down.
+    /// Releases all long polls, for shutdown.
     pub fn close(&self) {
         self.closing.cancel();
     }
@@ -288,7 +290,7 @@ impl Index {
     }
 }
 
-/// The MD5 of what `reader` sees; none when that is nothing.
+/// Returns the MD5 of the version visible to `reader`, if any.
 pub(crate) fn seen(config: Option<&Config>, reader: Reader<'_>) -> Option<Md5> {
     config.and_then(|config| config.visible(reader)).map(|visible| visible.version().md5)
 }

@@ -1,4 +1,4 @@
-//! Reports a stored content that does not have its MD5 as corruption.
+//! Reports stored content that does not match its MD5 as corruption.
 
 use crate::{md5_of, version_of};
 use muster_core::config::{ConfigKey, Past};
@@ -41,7 +41,7 @@ mod tests {
     use crate::{Author, Configs, ReadError, md5_of};
     use muster_core::config::{Act, ConfigKey, Reader};
 
-    /// Stores a content under the MD5 of another, as a release that copied damage did.
+    /// Stores content with a mismatching MD5, as an earlier release did when it copied corrupt data.
     async fn publish_with_wrong_md5(configs: &Configs) -> ConfigKey {
         let (key, md5) = (ConfigKey::new("", "G", "app"), md5_of("a: 1"));
         let act = Act::Publish { text: "a: 3".into(), md5, given: Box::default(), gray: None, only_if: None };

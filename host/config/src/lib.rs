@@ -1,8 +1,8 @@
-//! The configuration centre of this node: which configurations there are, their texts, and who waits for a change.
+//! The configuration centre: configurations, their contents and their listeners.
 //!
-//! What is small is in memory: an entry for each configuration, with the MD5 that clients compare. Texts are read from the
-//! store when somebody wants them, and kept for the next one within a bound. Changes arrive from the store before whoever made
-//! them is answered, so that a client reads its own write on the node that took it.
+//! An in-memory index holds the metadata of each configuration, including the MD5 that clients compare.
+//! Contents are read from the store on demand, into a bounded cache. Changes reach the index before the
+//! writer gets its response, so a client reads its own writes on the same node.
 
 mod ahead;
 pub mod archive;
@@ -44,12 +44,12 @@ use std::sync::atomic::AtomicBool;
 use texts::Texts;
 use tokio::sync::Semaphore;
 
-/// The name and the digest of the version that `reader` sees.
+/// Returns the name and MD5 of the version visible to `reader`.
 fn visible(config: &Config, reader: Reader<'_>) -> Option<(String, Md5)> {
     config.visible(reader).map(|visible| (visible.name().to_owned(), visible.version().md5))
 }
 
-/// The formal version, or the gray one of this name.
+/// Returns the named gray version, or the formal one if `gray` is empty.
 fn version_of<'c>(config: &'c Config, gray: &str) -> Option<&'c Version> {
     match gray {
         "" => config.formal.as_ref(),
@@ -57,14 +57,14 @@ fn version_of<'c>(config: &'c Config, gray: &str) -> Option<&'c Version> {
     }
 }
 
-/// See the module. Clones are handles to the same.
+/// Shared handle to the configuration centre.
 #[derive(Clone)]
 pub struct Configs {
     index: Arc<Index>,
     texts: Arc<Texts>,
     store: Store,
     ahead: Arc<Ahead>,
-    /// whether the store is known to append records of the past
+    /// Whether the store is known to append history records.
     appends: Arc<AtomicBool>,
     history_limit: Arc<HistoryLimit>,
     listener_limit: Arc<ListenerLimit>,
@@ -75,7 +75,7 @@ pub struct Configs {
 
 impl std::fmt::Debug for Configs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Configs").finish_non_exhaustive()
+        f.debug_struct("ConfigService").finish_non_exhaustive()
     }
 }
 
@@ -83,7 +83,7 @@ impl std::fmt::Debug for Configs {
 const MAX_SYNTAX_CHECKS: usize = 4;
 
 impl Configs {
-    /// Over `index`, which follows `store`.
+    /// Creates the service. `index` must observe `store`.
     pub fn new(index: Arc<Index>, store: Store, clock: Clock, options: Options) -> Self {
         Self {
             index,
@@ -99,12 +99,12 @@ impl Configs {
         }
     }
 
-    /// What there is, and who listens.
+    /// Returns the index of configurations and listeners.
     pub fn index(&self) -> &Arc<Index> {
         &self.index
     }
 
-    /// The namespaces that were declared.
+    /// Returns the declared namespaces.
     pub fn namespaces(&self) -> Vec<(String, Namespace)> {
         self.index.namespaces()
     }
@@ -118,7 +118,6 @@ pub(crate) async fn offload_if<T: Send + 'static>(
     if is_heavy { tokio::task::spawn_blocking(work).await } else { Ok(work()) }
 }
 
-/// The MD5 of `text`.
 pub(crate) fn md5_of(text: &str) -> Md5 {
     Md5(Hasher::digest(text.as_bytes()).into())
 }

@@ -1,4 +1,4 @@
-//! Who listens to what, over all members.
+//! Cluster-wide listener queries.
 
 use crate::{Heard, Index};
 use muster_cluster::{Aggregated, MissingMember, Peers, Subject};
@@ -8,23 +8,23 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::task::{JoinError, spawn_blocking};
 
-/// What a member is asked.
+/// The member request for a node's listeners.
 pub const LISTENING: Subject = Subject { name: "config-listening", is_old: false };
 
 /// Maximum number of listeners in one response to another member.
 const MAX_LISTENERS: usize = 20_000;
 
-/// Whose listeners are wanted.
+/// Selects the listeners to return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Wanted {
-    /// those of a configuration
+    /// The listeners of a configuration.
     Config(ConfigKey),
-    /// the clients at an address
+    /// The clients at an address.
     Client(String),
 }
 
 impl Index {
-    /// Answers [`LISTENING`] with the first listeners at this node.
+    /// Handles a [`LISTENING`] request. Returns this node's listeners, up to the limit.
     pub async fn heard(self: Arc<Self>, wanted: Wanted) -> Option<Vec<Heard>> {
         spawn_blocking(move || self.find_listeners(&wanted, MAX_LISTENERS, |_| true)).await.ok()
     }
@@ -54,7 +54,7 @@ impl Index {
             spawn_blocking(move || self.find_listeners(&wanted, usize::MAX, local_sees)).await?;
         for response in responses {
             if response.value.len() >= MAX_LISTENERS {
-                let reason = format!("it sent only {MAX_LISTENERS} listeners; ask it with aggregation=false");
+                let reason = format!("it returned only {MAX_LISTENERS} listeners; query it directly with aggregation=false");
                 missing.push(MissingMember::new(&response.member, reason));
             }
             listeners.extend(response.value.into_iter().filter(|heard| sees(&heard.key)));

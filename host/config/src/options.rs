@@ -3,18 +3,18 @@
 use muster_core::config::SyntaxRules;
 use std::time::Duration;
 
-/// How much is kept, and what is looked at.
+/// Settings of the configuration centre.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// how long changes of the past are kept. Source: Nacos `nacos.config.retention.days`
+    /// How long history is retained. Source: Nacos `nacos.config.retention.days`.
     pub past: Duration,
-    /// bytes of history; above it, the largest namespaces lose their oldest records
+    /// Bytes of history; above it, the largest namespaces lose their oldest records.
     pub past_bytes: u64,
-    /// bytes of texts that are kept in memory for the next reader
+    /// Capacity of the content cache.
     pub cache: u64,
-    /// listeners that one address may have
+    /// Listeners that one address may have.
     pub max_listeners_per_client: usize,
-    /// which texts are read before they are published
+    /// Which contents are syntax-checked before publishing.
     pub syntax: SyntaxRules,
 }
 

@@ -1,4 +1,4 @@
-//! Long polls: a client says what it has, and is answered when that is out of date.
+//! Long polling: a client sends its MD5s and gets a response when one is outdated.
 
 use super::index::{Heard, Index, Listener};
 use muster_core::Millis;
@@ -7,32 +7,32 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Who asks.
+/// The client of a long poll.
 #[derive(Clone, Debug, Default)]
 pub struct Asker {
-    /// its address
+    /// The client's address.
     pub ip: String,
-    /// its tag
+    /// The client's tag.
     pub tag: Option<String>,
 }
 
 impl Asker {
-    /// As a reader.
+    /// Returns the attributes that select the client's version.
     pub fn reader(&self) -> Reader<'_> {
         Reader { ip: &self.ip, tag: self.tag.as_deref(), ..Reader::default() }
     }
 }
 
-/// A configuration that a client has.
+/// A configuration that a client polls.
 #[derive(Clone, Debug)]
 pub struct Watched {
-    /// which one
+    /// The configuration.
     pub key: ConfigKey,
-    /// of the text that it has; blank when it has none
+    /// MD5 of the client's content; empty if it has none.
     pub md5: String,
 }
 
-/// A client that waits.
+/// A pending long poll.
 struct Poll {
     asker: Asker,
     watched: Vec<Watched>,
@@ -62,7 +62,7 @@ impl Listener for Poll {
         self.asker.ip == ip
     }
 
-    /// None where its text is stale: then it is being answered, and listens no more.
+    /// Returns `None` if the client's content is stale, as the poll is then about to complete.
     fn shown(&self, key: &ConfigKey, config: Option<&Config>) -> Option<Heard> {
         let md5 = &self.find(key)?.md5;
         let reader = self.asker.reader();
@@ -77,7 +77,7 @@ impl Listener for Poll {
     }
 }
 
-/// Leaves when it ends, however it ends.
+/// Unregisters the poll on drop.
 struct Registered<'a> {
     index: &'a Index,
     number: u64,
@@ -91,13 +91,14 @@ impl Drop for Registered<'_> {
 }
 
 impl Index {
-    /// Which of `watched` are out of date, by their places.
+    /// Returns the indices of the outdated entries of `watched`.
     pub fn outdated(&self, asker: &Asker, watched: &[Watched]) -> Vec<usize> {
         let old = |watched: &Watched| self.md5(&watched.key, asker.reader()) != watched.md5;
         watched.iter().enumerate().filter(|(_, watched)| old(watched)).map(|(place, _)| place).collect()
     }
 
-    /// Waits until some of `watched` are out of date, for at most `most`. Answers their places; none when nothing changed.
+    /// Waits until any entry of `watched` is outdated, and returns their indices. The result is empty after
+    /// `timeout` or on shutdown.
     pub async fn wait(&self, asker: Asker, watched: Vec<Watched>, most: Duration) -> Vec<usize> {
         let poll = Arc::new(Poll { asker, watched, sorted: OnceLock::new(), woken: Notify::new() });
         let registered = Registered { index: self, number: self.draw(), poll };
@@ -107,7 +108,7 @@ impl Index {
         }
         let changed = async {
             loop {
-                // Compared once more after registering: what changed in between woke nobody (C-070).
+                // Compare again after registering: a change in between sent no notification (C-070).
                 let outdated = self.outdated(&poll.asker, &poll.watched);
                 if !outdated.is_empty() {
                     return outdated;

@@ -10,60 +10,60 @@ use muster_raft::{ProposeError, Standing};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A version as a reader gets it.
+/// A version of a configuration with its content.
 #[derive(Clone, Debug)]
 pub struct Found {
     config: Arc<Config>,
-    /// the name of the gray version; blank for the formal one
+    /// Name of the gray version; empty for the formal one.
     gray: String,
     pub(crate) text: Arc<Text>,
 }
 
 impl Found {
-    /// The text.
+    /// Returns the content.
     pub fn text(&self) -> &Arc<str> {
         &self.text.text
     }
 
-    /// Its MD5 and when it was published, as headers.
+    /// Returns the MD5 and the modification time as header values.
     pub(crate) fn headers(&self, version: &Version) -> (HeaderValue, HeaderValue) {
         (self.text.md5.clone(), self.text.modified(version.modified))
     }
 
-    /// What is known of the version.
+    /// Returns the version's metadata.
     pub fn version(&self) -> Option<&Version> {
         version_of(&self.config, &self.gray)
     }
 
-    /// Whom it is for; none for everybody.
+    /// Returns the gray rule, or `None` for the formal version.
     pub fn rule(&self) -> Option<&GrayRule> {
         self.config.gray.get(self.gray.as_str()).map(|gray| &gray.rule)
     }
 
-    /// The whole configuration.
+    /// Returns the whole configuration.
     pub fn config(&self) -> &Config {
         &self.config
     }
 }
 
-/// Texts that are searched at a time: a search that nobody waits for any more ends after so many.
+/// Number of contents searched per store request. A cancelled search stops after the current batch.
 const SEARCHED: usize = 256;
 
-/// Times that a text is read again when it has changed meanwhile, and the pause in between.
+/// Maximum attempts to read content that changes concurrently.
 const TRIES: u32 = 50;
 
 const PAUSE: Duration = Duration::from_millis(2);
 
 impl Configs {
-    /// Waits until this node has everything that was acknowledged anywhere before.
+    /// Waits until this node has applied every write acknowledged by any member so far.
     ///
     /// # Errors
-    /// Without a majority.
+    /// Fails without a quorum.
     pub async fn fresh(&self) -> Result<(), ProposeError> {
         self.store.read_barrier().await
     }
 
-    /// The version of `key` that is chosen, where its text is in memory; none where the store has to be asked.
+    /// Returns the chosen version of `key` from memory, or `None` on a cache miss.
     pub(crate) fn at_hand(
         &self,
         key: &ConfigKey,
@@ -72,29 +72,29 @@ impl Configs {
         self.look(key, &choose).ok().filter(|found| found.is_some() || self.is_current())
     }
 
-    /// Whether this node has caught up with its group since it started. Until then it serves what it has, and reports nothing
-    /// as missing.
+    /// Returns whether this node has caught up with its group since it started. Until then it serves what it
+    /// has, and reports nothing as missing.
     fn is_current(&self) -> bool {
         *self.store.standing().borrow() == Standing::Current
     }
 
-    /// What `reader` sees of `key`.
+    /// Returns the version of `key` visible to `reader`.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn read(&self, key: &ConfigKey, reader: Reader<'_>) -> Result<Option<Found>, ReadError> {
         self.find(key, |config| visible(config, reader)).await
     }
 
-    /// The formal version of `key`, or the gray one of this name.
+    /// Returns the named gray version of `key`, or the formal one if `gray` is empty.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn version(&self, key: &ConfigKey, gray: &str) -> Result<Option<Found>, ReadError> {
         self.find(key, |config| version_of(config, gray).map(|version| (gray.to_owned(), version.md5))).await
     }
 
-    /// The version that is chosen; or which text is to be read for it.
+    /// Returns the chosen version from the cache or, as the error, the version to load.
     fn look(
         &self,
         key: &ConfigKey,
@@ -128,7 +128,7 @@ impl Configs {
         Err(ReadError::Busy)
     }
 
-    /// Reads the text of `version` from the store, and keeps it; none where the row is a little ahead of the index.
+    /// Loads the content of `version` into the cache. Returns `None` if the stored row is ahead of the index.
     async fn load(
         &self,
         key: &ConfigKey,
@@ -143,7 +143,7 @@ impl Configs {
             }
             let newest = self.index.get(key).and_then(|config| Some(version_of(&config, gray)?.md5));
             if newest != Some(md5) {
-                // It has changed meanwhile: each of those who waited would read it in vain.
+                // The version changed while waiting, so spare every waiter a useless read.
                 return Ok(None);
             }
         }
@@ -157,10 +157,10 @@ impl Configs {
         Ok(text.inspect(|text| self.texts.put(key, md5, text)))
     }
 
-    /// Those of `configs` whose formal text is like `pattern`. None of these texts is kept in memory for that.
+    /// Returns the `configs` whose formal content matches `pattern`. Bypasses the cache.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn with_text(
         &self,
         configs: &[(ConfigKey, Arc<Config>)],

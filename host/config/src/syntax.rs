@@ -1,7 +1,7 @@
 //! Checks whether clients can parse a configuration's content.
 //!
-//! The reference is the parser that Java clients use, not the format's standard: content that it reads is never a
-//! mistake. Spring parses first and resolves placeholders afterwards, so a placeholder is ordinary text here.
+//! The reference is the parser that Java clients use, not the format's standard: content that it reads is never an
+//! error. Spring parses first and resolves placeholders afterwards, so a placeholder is ordinary text here.
 //!
 //! | type | reference |
 //! |---|---|
@@ -30,7 +30,7 @@ use muster_core::config::Kind;
 /// Maximum number of keys, attributes, anchors or entities that one table remembers. Mistakes among later ones are not found.
 const MAX_TRACKED_NAMES: usize = 50_000;
 
-/// Returns a mistake that keeps clients from reading `text` as `kind`, if one is found.
+/// Returns a syntax error that would keep clients from parsing `text` as `kind`, if one is found.
 pub fn mistake(kind: Kind, text: &str) -> Option<Mistake> {
     let check = match kind {
         Kind::Json => json::check,

@@ -73,7 +73,7 @@ async fn a_text_that_is_not_what_its_type_says_is_pointed_at_or_refused() {
     let long = Publication { text: format!("{{\"a\": \"{}\"", "x".repeat(2 * LONG)), ..json() };
     for wrong in [json(), long] {
         let refused = configs.publish(wrong, Author::default()).await.unwrap_err();
-        assert!(refused.to_string().starts_with("the text is no json: line "), "{refused}");
+        assert!(refused.to_string().starts_with("the content is not valid json: line "), "{refused}");
     }
     let secret = Given { kind: Some(Kind::Json), encrypted_key: "k".into(), ..Given::default() };
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Texts that are kept in memory for the next reader, with what every answer says of them.
+//! Cache of configuration contents and their precomputed response headers.
 
 use crate::md5_of;
 use bytes::Bytes;
@@ -11,33 +11,33 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// What an entry takes beside its text, bytes.
+/// Memory used by an entry in addition to its content.
 const OVERHEAD: u64 = 384;
-/// Texts of this size that the cache is laid out for.
+/// Used to estimate the number of entries.
 const USUAL: u64 = 2_048;
-/// Parts of the cache, of which a text has to fit into one. Left to itself it has four for each core.
+/// An entry must fit into one shard, and the default would be four shards per core.
 const SHARDS: usize = 4;
-/// Bytes below which a text is quicker to copy than to share.
+/// Smaller content is faster to copy than to share.
 const COPIED: usize = 4 << 10;
 
-/// Texts by their digest. The name goes with it, so that nobody is given a text that somebody else made for the same digest.
+/// Includes the configuration key, so that an MD5 collision cannot serve another configuration's content.
 type Key = (ConfigKey, Md5);
 
-/// Bytes from which on a text is long: all its readers share one copy, and requests do not wait for work on it.
+/// Above this size, all readers share one copy, and processing moves to a blocking thread.
 pub(super) const LONG: usize = 64 << 10;
 
-/// A text, and what is made once for all who read it.
+/// Content with the values that are precomputed for all its readers.
 #[derive(Debug)]
 pub(super) struct Text {
     pub(super) text: Arc<str>,
-    /// of a long one: as a string of JSON
+    /// The content as a JSON string, if it is large.
     json: Option<Box<[u8]>>,
     pub(super) md5: HeaderValue,
-    /// when it was published last, and the same in words
+    /// The modification time and its HTTP date.
     modified: (Millis, HeaderValue),
 }
 
-/// A form of a text that several replies send at a time. It keeps the whole, so that the next reader finds that.
+/// One encoding of the content, shared by responses. It keeps the whole entry alive for the next reader.
 struct Shared(Arc<Text>, fn(&Text) -> &[u8]);
 
 impl AsRef<[u8]> for Shared {
@@ -47,7 +47,7 @@ impl AsRef<[u8]> for Shared {
 }
 
 impl Text {
-    /// None where `md5` is not that of `text`.
+    /// Creates an entry, or returns `None` if `md5` does not match `text`.
     pub(super) fn checked(text: String, md5: Md5, modified: Millis) -> Option<Arc<Self>> {
         (md5_of(&text) == md5).then(|| {
             let json = (text.len() > LONG).then(|| serde_json::to_vec(&text).ok().map(Into::into)).flatten();
@@ -56,7 +56,7 @@ impl Text {
         })
     }
 
-    /// Its bytes, from where they are kept.
+    /// Returns the content, without copying unless it is small.
     pub(super) fn bytes(self: &Arc<Self>) -> Bytes {
         if self.text.len() < COPIED {
             return Bytes::copy_from_slice(self.text.as_bytes());
@@ -64,13 +64,13 @@ impl Text {
         Bytes::from_owner(Shared(self.clone(), |text| text.text.as_bytes()))
     }
 
-    /// A long one as a string of JSON, from where that is kept.
+    /// Returns large content as a JSON string, without copying.
     pub(super) fn json(self: &Arc<Self>) -> Option<Bytes> {
         let shared = || Shared(self.clone(), |text| text.json.as_deref().unwrap_or_default());
         self.json.is_some().then(|| Bytes::from_owner(shared()))
     }
 
-    /// The date of a version with this text, in words: of one that changed since it was read only what is said of it may be new.
+    /// Returns `at` as an HTTP date. It differs from the cached one if the same content was republished.
     pub(super) fn modified(&self, at: Millis) -> HeaderValue {
         let (known, words) = &self.modified;
         if *known == at { words.clone() } else { date(at) }
@@ -81,7 +81,7 @@ fn date(at: Millis) -> HeaderValue {
     ascii(&httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(at.0)))
 }
 
-/// Of a text that has letters and digits only.
+/// Converts text that is known to be printable ASCII.
 fn ascii(text: &str) -> HeaderValue {
     HeaderValue::from_str(text).unwrap_or_else(|_| HeaderValue::from_static(""))
 }
@@ -95,17 +95,17 @@ impl Weighter<Key, Arc<Text>> for ByLength {
     }
 }
 
-/// See the module.
+/// Size-bounded cache of contents.
 pub(super) struct Texts {
     kept: Cache<Key, Arc<Text>, ByLength>,
-    /// the long ones that anybody has: the cache takes none that would push most others out
+    /// Large contents that are in use. The cache does not admit an entry that would evict most others.
     long: Mutex<HashMap<Key, Weak<Text>>>,
-    /// held while a long one is read from the store: after a change all its listeners come at once
+    /// Held while loading large content, because all listeners request it at once after a change.
     pub(super) reading: tokio::sync::Mutex<()>,
 }
 
 impl Texts {
-    /// Of `bytes` at most, all together.
+    /// Creates a cache with a capacity of `bytes`.
     pub(super) fn new(bytes: u64) -> Self {
         let usual = usize::try_from(bytes / USUAL).unwrap_or(usize::MAX);
         let usual = usual.clamp(16, 1 << 20);

@@ -1,4 +1,4 @@
-//! Many configurations at once: out into an archive, and in from one or from another namespace.
+//! Bulk export to an archive, and import from an archive or another namespace.
 
 use crate::archive::{self, Item, Style};
 use crate::syntax::Mistake;
@@ -12,20 +12,20 @@ use std::io::{self, Write};
 use std::str::FromStr;
 use tokio::runtime::Handle;
 
-/// Publications that wait for the store together: it makes them durable in few entries.
+/// Number of concurrent publishes, which the store batches into few log entries.
 const TOGETHER: usize = 64;
 /// Maximum number of problems that an error message lists.
 const MAX_SHOWN_PROBLEMS: usize = 20;
 
-/// What becomes of a configuration that is there already.
+/// What to do when an imported configuration already exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Policy {
-    /// nothing, and those after it are not looked at (E016)
+    /// Keep it, and skip all remaining items (E016).
     #[default]
     Abort,
-    /// it stays (E017)
+    /// Keep it (E017).
     Skip,
-    /// it is replaced (E017)
+    /// Replace it (E017).
     Overwrite,
 }
 
@@ -47,21 +47,21 @@ impl FromStr for Policy {
             "ABORT" => Ok(Self::Abort),
             "SKIP" => Ok(Self::Skip),
             "OVERWRITE" => Ok(Self::Overwrite),
-            _ => Err(format!("policy is ABORT, SKIP or OVERWRITE, not '{text}'")),
+            _ => Err(format!("policy must be ABORT, SKIP or OVERWRITE, not '{text}'")),
         }
     }
 }
 
-/// What became of them.
+/// Result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Taken {
-    /// published
+    /// Number of published configurations.
     pub taken: usize,
-    /// left as they are, or not looked at
+    /// Configurations that were left unchanged or not processed.
     pub skipped: Vec<ConfigKey>,
-    /// the one that ended it
+    /// The conflicts that aborted the import.
     pub failed: Vec<ConfigKey>,
-    /// syntax errors that the settings allow with a warning
+    /// Syntax errors that the settings allow with a warning.
     pub mistakes: Vec<(ConfigKey, Mistake)>,
 }
 
@@ -102,7 +102,7 @@ fn validate_item(item: &Item) -> Result<(), String> {
     check(&item.text, &item.given, None).map_err(|unfit| unfit.to_string())
 }
 
-/// What is said of a version, to publish another one like it.
+/// Returns the metadata needed to publish a copy of `version`.
 fn given(version: &Version) -> Given {
     let notes = version.notes.as_deref().cloned().unwrap_or_default();
     Given {
@@ -118,10 +118,10 @@ fn given(version: &Version) -> Given {
 }
 
 impl Configs {
-    /// Validates all `items`, then publishes them in `namespace`, in their order. A `dry` run stops after the validation.
+    /// Validates all `items`, then publishes them in `namespace`, in order. A dry run stops after validation.
     ///
     /// # Errors
-    /// [`TakeError`].
+    /// See [`TakeError`].
     pub async fn take_in(
         &self,
         namespace: &str,
@@ -160,7 +160,7 @@ impl Configs {
             taken.taken = wanted.len();
             return Ok(taken);
         }
-        // No text has this MD5: what appears meanwhile is not replaced.
+        // No content has this MD5, so a concurrently created configuration is not overwritten.
         let only_new = (policy != Policy::Overwrite).then(|| "0".to_owned());
         let total = wanted.len();
         let mut wanted = wanted.into_iter().peekable();
@@ -215,15 +215,15 @@ impl Configs {
             let (limits, usage) = self.index().quota(&scope);
             let most = limits.quota;
             (most > 0 && usage as u64 + added > most).then(|| {
-                format!("{scope} may have {most} configurations and has {usage}, so {added} more do not fit")
+                format!("{scope} is limited to {most} configurations and has {usage}, so {added} more do not fit")
             })
         })
     }
 
-    /// `key` as an item of an archive; none where it has no formal version.
+    /// Returns `key` as an archive item, or `None` if it has no formal version.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// See [`ReadError`].
     pub async fn item(&self, key: &ConfigKey) -> Result<Option<Item>, ReadError> {
         let Some(found) = self.version(key, "").await? else { return Ok(None) };
         let given = found.version().map(given).unwrap_or_default();
@@ -231,10 +231,10 @@ impl Configs {
         Ok(Some(Item { group, data_id, text: found.text().to_string(), given }))
     }
 
-    /// Writes `keys` as an archive; one text at a time is in memory. To be called on a thread that may wait.
+    /// Writes `keys` as an archive, loading one content at a time. Must be called on a blocking thread.
     ///
     /// # Errors
-    /// Those of the storage and of `out`; what was written until then is no archive.
+    /// Returns errors of the storage and of `out`. The partial output is not a valid archive.
     pub fn write_out(&self, keys: Vec<ConfigKey>, style: Style, out: impl Write) -> io::Result<()> {
         let runtime = Handle::current();
         let mut keys = keys.into_iter();

@@ -13,37 +13,37 @@ use muster_raft::ProposeError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Who publishes, as far as that is known.
+/// The author of a change.
 #[derive(Clone, Debug, Default)]
 pub struct Author {
-    /// the name that was given
+    /// The user name, if known.
     pub user: Option<Box<str>>,
-    /// the address
+    /// The client's address.
     pub ip: Box<str>,
 }
 
 impl Author {
-    /// Characters that are kept of a name. Source: Nacos `config_info.src_user`.
+    /// Longer names are truncated. Source: Nacos `config_info.src_user`.
     const LONGEST: usize = 128;
 
-    /// Of this name, as far as it is kept, at this address.
+    /// Creates an author, truncating a long user name.
     pub fn new(user: Option<&str>, ip: &str) -> Self {
         Self { user: user.map(|user| user.chars().take(Self::LONGEST).collect()), ip: ip.into() }
     }
 }
 
-/// A text to publish.
+/// A request to publish content.
 #[derive(Clone, Debug)]
 pub struct Publication {
-    /// which configuration
+    /// The configuration.
     pub key: ConfigKey,
-    /// its text
+    /// The new content.
     pub text: String,
-    /// what is said of it
+    /// The type, application and other metadata.
     pub given: Given,
-    /// whom it is for; none for everybody
+    /// The rule that selects clients; `None` for the formal version.
     pub gray: Option<GrayRule>,
-    /// only if this is the MD5 of what is there
+    /// If set, publish only if the current content has this MD5.
     pub only_if: Option<String>,
 }
 
@@ -51,11 +51,11 @@ pub struct Publication {
 const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
 
 impl Configs {
-    /// Publishes; when this answers, it is durable, and this node answers with it. Answers with what is wrong with the text,
-    /// where that is only to be said.
+    /// Publishes a configuration. On return it is durable and visible on this node. Returns any syntax error
+    /// that is only a warning.
     ///
     /// # Errors
-    /// [`PublishError`].
+    /// See [`PublishError`].
     pub async fn publish(
         &self,
         publication: Publication,
@@ -114,7 +114,7 @@ impl Configs {
         versions.map(|version| version.size).max().unwrap_or_default()
     }
 
-    /// Lets the store append records of the past, as soon as all voters can.
+    /// Switches the store to appended history records once all voters support them.
     async fn append_past(&self) -> Result<(), ProposeError> {
         if !self.appends.load(Ordering::Relaxed) {
             match self.store.execute(Command::AppendPast).await {
@@ -126,7 +126,7 @@ impl Configs {
         Ok(())
     }
 
-    /// The text again, and what is wrong with it.
+    /// Checks the syntax as configured, and returns the content with any warning.
     pub(crate) async fn judged(
         &self,
         key: &ConfigKey,
@@ -184,19 +184,19 @@ impl Configs {
         Edit { key, act, at, user: by.user, ip: by.ip, keep }.command()
     }
 
-    /// Does something to a namespace. Answers whether there was one of this id already, where it was to be created.
+    /// Creates, updates or deletes a namespace. Returns `true` if a namespace to create already existed.
     ///
     /// # Errors
-    /// [`PublishError`].
+    /// See [`PublishError`].
     pub async fn namespace(&self, id: String, act: NamespaceAct) -> Result<bool, PublishError> {
         Ok(self.store.execute::<CreateOutcome>(Command::Namespace { id, act }).await?
             == CreateOutcome::Exists)
     }
 
-    /// Says how many configurations there may be; none takes it back.
+    /// Sets the quota of `scope`, or removes it with `None`.
     ///
     /// # Errors
-    /// [`PublishError`].
+    /// See [`PublishError`].
     pub async fn set_quota(&self, scope: Scope, quota: Option<Quota>) -> Result<(), PublishError> {
         self.store.execute::<()>(Command::SetQuota { scope, quota }).await?;
         Ok(())

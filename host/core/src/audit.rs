@@ -1,75 +1,74 @@
-//! The record of changes: who changed what, when, and from where.
+//! The audit log: who changed what, when, and from where.
 //!
-//! An entry is written by the same command as the change, so that there is none without the other. What it says of the rows is
-//! put together by whoever proposes the command, from the rows that he has: all members keep the same text, whichever fields
-//! their releases know.
+//! An entry is written atomically with its change. The proposer builds the description from its own rows, so
+//! all members store the same text whichever fields their releases know.
 
 use crate::ids::ServiceKey;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// Characters of the values that it tells of.
+/// Maximum length of a recorded value.
 pub(crate) const LONGEST: usize = 200;
-/// Who turns the health of instances, as the record says it.
+/// Actor name recorded for health transitions.
 pub const CHECKS: &str = "health checks";
 
-/// Who changes something.
+/// The originator of a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct By {
-    /// his name; none where nobody asked for one
+    /// Principal name, or `None` if unauthenticated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Box<str>>,
-    /// the address that he asked from; blank of the node itself
+    /// Source address; empty for the node itself.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub from: Box<str>,
 }
 
-/// A change of one field. Blank is what was not there.
+/// A change of one field. An empty value means absent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Field {
-    /// its name with those of what it is in, separated by dots
+    /// Dotted path of the field.
     pub name: Box<str>,
-    /// what was there
+    /// Old value.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub before: Box<str>,
-    /// what is there now
+    /// New value.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub after: Box<str>,
 }
 
-/// Something that was changed.
+/// A change of one resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Altered {
-    /// what it is, such as `user dana`
+    /// Description of the resource, such as `user dana`.
     pub what: Box<str>,
-    /// whether it was there before, and is now
+    /// Whether it existed before the change.
     pub was: bool,
-    /// see above
+    /// Whether it exists after the change.
     pub is: bool,
-    /// what is different, without secrets
+    /// Changed fields, with secrets redacted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<Field>,
 }
 
-/// An entry of the record.
+/// An audit log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// when, since the Unix epoch
+    /// Time since the Unix epoch.
     pub at: Millis,
-    /// who
+    /// Originator of the change.
     pub by: By,
-    /// what was done that no row tells of, such as taking a member out
+    /// Description of an operation that changes no row, such as removing a member.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub note: Box<str>,
-    /// what was changed
+    /// Changed resources.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub altered: Vec<Altered>,
-    /// how many more rows were
+    /// Number of further changed rows that are not listed.
     #[serde(default, skip_serializing_if = "is_none")]
     pub more: u32,
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "as serde calls it")]
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 const fn is_none(count: &u32) -> bool {
     *count == 0
 }
@@ -78,22 +77,23 @@ const fn is_none(count: &u32) -> bool {
 /// `next - first` is the number of entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ends {
-    /// the oldest
+    /// Number of the oldest entry.
     pub first: u64,
-    /// the number of the next one
+    /// Number of the next entry.
     pub next: u64,
 }
 
-/// Which record. What checks find has one of its own: an instance that comes and goes would otherwise push out what people did.
+/// Selects an audit log. Health transitions have their own, so that a flapping instance cannot evict other
+/// entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Book {
-    /// what people and plugins changed
+    /// Changes by users and plugins.
     Changes,
-    /// how the health of instances turned
+    /// Health transitions of instances.
     Health,
 }
 
-/// That the health of an instance turned, and because of what.
+/// Describes a health transition and its reason.
 pub fn turned(service: &ServiceKey, instance: &str, healthy: bool, why: &str) -> Altered {
     let field = |name: &str, before: &str, after: &str| Field {
         name: name.into(),

@@ -1,52 +1,53 @@
-//! Flap damping: an instance that keeps turning is held unhealthy until it has been steady.
+//! Flap damping: a flapping instance stays unhealthy until it is stable.
 //!
-//! As routers do it (RFC 2439): every turn to unhealthy adds 1 to a penalty, which halves with every half-life.
-//! A penalty that reaches `suppress` holds the instance; below `reuse` it is let go. Nacos has nothing like it, so it is
-//! off unless a half-life is set.
+//! As in RFC 2439, each transition to unhealthy adds 1 to an exponentially decaying penalty. The instance is
+//! suppressed when the penalty reaches `suppress` and released below `reuse`. Nacos has no equivalent, so
+//! damping is off unless a half-life is set.
 //!
-//! Damping only ever delays a turn to healthy. It never makes a turn to unhealthy: an instance that its checks call
-//! healthy and that has not turned before has no penalty.
+//! Damping only delays transitions to healthy; it never causes one to unhealthy.
 
 use crate::plugin::Outcome;
 use crate::time::Millis;
 
-/// Penalty that holds an instance, unless a rule says otherwise: the third turn to unhealthy within half a half-life.
+/// Default suppress threshold, reached by three transitions to unhealthy within half a half-life.
 pub const FLAP_SUPPRESS: f64 = 2.5;
-/// Penalty below which it is let go, unless a rule says otherwise.
+/// Default reuse threshold.
 pub const FLAP_REUSE: f64 = 1.0;
-/// No penalty is higher than this many times `suppress`, which bounds how long an instance that became steady is held:
-/// with the numbers above for 2.3 half-lives.
+/// Caps the penalty at this multiple of `suppress`, which limits the suppression of a stable instance to 2.3
+/// half-lives by default.
 const CEILING: f64 = 2.0;
 
-/// The numbers of one rule.
+/// Flap damping parameters.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Numbers {
-    /// after this long half of the penalty is left; 0 switches damping off
+    /// Half-life of the penalty; 0 disables damping.
     pub half_life: Millis,
-    /// a penalty from this on holds
+    /// Penalty at which an instance is suppressed.
     pub suppress: f64,
-    /// a penalty below this lets go
+    /// Penalty below which it is released.
     pub reuse: f64,
 }
 
-/// What is kept for one instance, by the member that checks it. Another member that takes over begins anew.
+/// Damping state of one instance, local to the member that checks it. It resets when another member takes
+/// over.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Damping {
     penalty: f64,
-    /// when the penalty was this
+    /// Time at which `penalty` was computed.
     at: Millis,
-    /// how the checks turned last
+    /// Health after the last undamped transition.
     last: Option<bool>,
     held: bool,
 }
 
 impl Damping {
-    /// Whether the instance is kept unhealthy although its checks may call it healthy.
+    /// Returns whether the instance is kept unhealthy regardless of its checks.
     pub fn held(&self) -> bool {
         self.held
     }
 
-    /// What the checks alone say of an instance that is `healthy` for readers: verdicts are counted against this.
+    /// Returns the health according to the checks alone, given the published health. Verdicts are counted
+    /// against this.
     pub fn believed(&self, healthy: bool) -> bool {
         if self.held { self.last.unwrap_or(healthy) } else { healthy }
     }
@@ -59,7 +60,7 @@ impl Damping {
         self.penalty * 0.5_f64.powf(as_f64(now.since(self.at)) / as_f64(numbers.half_life))
     }
 
-    /// How long it would still be held if it did not turn again; none when it is not held.
+    /// Returns the remaining suppression time assuming no further transitions, or `None` if not suppressed.
     pub fn held_for(&self, now: Millis, numbers: &Numbers) -> Option<Millis> {
         if !self.held {
             return None;
@@ -74,18 +75,19 @@ impl Damping {
         Some(Millis(left))
     }
 
-    /// Other members did not confirm the last turn to unhealthy: there was none.
+    /// Reverts the last transition to unhealthy, which other members did not confirm.
     pub fn contested(&mut self) {
         if self.last == Some(false) {
             self.penalty = (self.penalty - 1.0).max(0.0);
             self.last = Some(true);
-            // they are asked about instances that are healthy for readers, and no such instance was held before
+            // Confirmation is only requested for instances published as healthy, which cannot have been
+            // suppressed.
             self.held = false;
         }
     }
 
-    /// Takes in what a verdict led to, counted against [`Self::believed`], and answers what is to become of an instance
-    /// that is `healthy` for readers now.
+    /// Applies damping to a `transition` counted against [`Self::undamped_health`]. Returns the transition to
+    /// publish for an instance whose published health is `healthy`.
     pub fn turn(
         &mut self,
         now: Millis,
@@ -103,7 +105,7 @@ impl Damping {
         }
         self.penalty = self.penalty(now, numbers);
         self.at = now;
-        // a turn that is proposed again because the former proposal was lost is not another turn
+        // Retrying a lost proposal does not count as another transition.
         if turned == Some(false) && self.last != Some(false) {
             self.penalty = (self.penalty + 1.0).min(numbers.suppress * CEILING);
             self.held |= self.penalty >= numbers.suppress;

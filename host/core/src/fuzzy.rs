@@ -1,9 +1,9 @@
-//! Patterns of fuzzy watches, of services and of configurations. Source: Nacos `FuzzyGroupKeyPattern`.
+//! Patterns for fuzzy watches of services and configurations. Source: Nacos `FuzzyGroupKeyPattern`.
 
 use crate::access::{Place, Thing};
 use arcstr::ArcStr;
 
-/// Longest pattern, bytes: as long as the longest namespace, group and name together, and what joins them.
+/// Enough for the longest namespace, group and name with their separators.
 const LONGEST: usize = 1_024;
 
 /// `namespace>>group pattern>>name pattern`
@@ -50,7 +50,7 @@ impl Glob {
 }
 
 impl Pattern {
-    /// None unless it has three parts, and is not too long.
+    /// Parses a pattern. Returns `None` if it is too long or does not have three parts.
     pub fn parse(text: &str) -> Option<Self> {
         if text.len() > LONGEST {
             return None;
@@ -64,14 +64,14 @@ impl Pattern {
         Some(Self { text: text.into(), namespace, group: Glob::parse(group), name: Glob::parse(name) })
     }
 
-    /// All that it may match, as a place that somebody has a right to or not.
+    /// Returns the resource that covers all possible matches, for authorization.
     pub fn place(&self, thing: Thing) -> Place<'_> {
         let mut parts = self.text.split(">>").skip(1);
         let mut next = || parts.next().unwrap_or_default();
         Place { thing, namespace: &self.namespace, group: next(), name: next() }
     }
 
-    /// As it was written.
+    /// Returns the original text.
     pub fn text(&self) -> &ArcStr {
         &self.text
     }

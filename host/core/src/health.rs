@@ -1,4 +1,4 @@
-//! How instances are checked: the numbers, where each comes from, and what follows from a verdict.
+//! Health check parameters, their resolution from rules, and the effect of verdicts.
 
 use crate::damping::{self, FLAP_REUSE, FLAP_SUPPRESS};
 use crate::ids::ServiceKey;
@@ -7,55 +7,54 @@ use crate::switches::{HealthParams, Switches};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// How long one check may take unless a rule says otherwise, in milliseconds.
-/// Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
+/// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
-/// The first check of a new instance comes no sooner, in milliseconds. Source: Nacos `HealthCheckTaskV2`.
+/// Minimum delay before the first probe of an instance. Source: Nacos `HealthCheckTaskV2`.
 pub const FIRST_DELAY: Millis = Millis(2_000);
-/// … and at most this much later, biased to the low end, in milliseconds. Source: Nacos `HealthCheckTaskV2`.
+/// Maximum random addition to the first delay, biased low. Source: Nacos `HealthCheckTaskV2`.
 pub const FIRST_SPREAD: Millis = Millis(5_000);
 
-/// Numbers that one rule sets; what it leaves out comes from a wider rule.
+/// Parameters that one rule sets. Unset ones are inherited from less specific rules.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Layer {
-    /// consecutive passes that make an instance healthy
+    /// Consecutive passes that make an instance healthy.
     pub rise: Option<u32>,
-    /// consecutive failures that make it unhealthy
+    /// Consecutive failures that make it unhealthy.
     pub fall: Option<u32>,
-    /// shortest interval
+    /// Shortest interval.
     pub min_interval: Option<Millis>,
-    /// longest interval
+    /// Longest interval.
     pub max_interval: Option<Millis>,
-    /// weight of the former interval in the next one, 0 to 1
+    /// Smoothing weight of the previous interval, 0 to 1.
     pub factor: Option<f64>,
-    /// longest time for one check
+    /// Timeout of a probe.
     pub timeout: Option<Millis>,
-    /// earliest first check
+    /// Minimum delay before the first probe.
     pub first_delay: Option<Millis>,
-    /// random addition to the first delay
+    /// Random addition to the first delay.
     pub first_spread: Option<Millis>,
-    /// random addition to every interval, as a share of it, 0 to 1
+    /// Random addition to every interval, as a share of it, 0 to 1.
     pub jitter: Option<f64>,
-    /// other members that are asked before an instance is called unhealthy
+    /// Number of other members asked to confirm a failure.
     pub second_opinions: Option<u32>,
-    /// half-life of the penalty for turns, see [`crate::damping`]; 0 is off
+    /// Half-life of the flap penalty (see [`crate::damping`]); 0 disables damping.
     pub flap_half_life: Option<Millis>,
-    /// penalty that holds an instance unhealthy
+    /// Penalty at which an instance is suppressed.
     pub flap_suppress: Option<f64>,
-    /// penalty below which it is let go
+    /// Penalty below which it is released.
     pub flap_reuse: Option<f64>,
 }
 
-/// Where a rule applies; what it leaves out matches everything.
+/// The services that a rule applies to. Unset fields match everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scope {
-    /// namespace id
+    /// Namespace id.
     pub namespace: Option<String>,
-    /// group
+    /// Group.
     pub group: Option<String>,
-    /// bare service name
+    /// Bare service name.
     pub service: Option<String>,
-    /// cluster of the service
+    /// Cluster of the service.
     pub cluster: Option<String>,
 }
 
@@ -68,7 +67,7 @@ impl Scope {
             && fits(&self.cluster, cluster)
     }
 
-    /// Narrower scopes count more: cluster over service over group over namespace over everywhere.
+    /// Ranks scopes: cluster over service over group over namespace over global.
     fn weight(&self) -> u8 {
         let bit = |named: bool, bit: u8| u8::from(named) << bit;
         bit(self.cluster.is_some(), 3)
@@ -77,7 +76,7 @@ impl Scope {
             | bit(self.namespace.is_some(), 0)
     }
 
-    /// For people: `settings: group=G service=s`, or `settings: everywhere`.
+    /// Formats the scope for display: `settings: group=G service=s` or `settings: everywhere`.
     pub fn describe(&self) -> String {
         let named = [
             ("namespace", &self.namespace),
@@ -97,84 +96,84 @@ impl Scope {
     }
 }
 
-/// One rule of the settings.
+/// A health check rule from the settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Rule {
-    /// where
+    /// Where the rule applies.
     pub scope: Scope,
-    /// what
+    /// Parameters that it sets.
     pub layer: Layer,
 }
 
-/// The rules of the settings, ready to resolve.
+/// Health check rules, sorted by specificity.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rules(Vec<Rule>);
 
-/// The numbers for one cluster of one service.
+/// Resolved health check parameters of one service cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Profile {
-    /// consecutive passes that make an instance healthy
+    /// Consecutive passes that make an instance healthy.
     pub rise: u32,
-    /// consecutive failures that make it unhealthy
+    /// Consecutive failures that make it unhealthy.
     pub fall: u32,
-    /// shortest interval
+    /// Shortest interval.
     pub min_interval: Millis,
-    /// longest interval
+    /// Longest interval.
     pub max_interval: Millis,
-    /// weight of the former interval in the next one
+    /// Smoothing weight of the previous interval.
     pub factor: f64,
-    /// longest time for one check
+    /// Timeout of a probe.
     pub timeout: Millis,
-    /// earliest first check
+    /// Minimum delay before the first probe.
     pub first_delay: Millis,
-    /// random addition to the first delay
+    /// Random addition to the first delay.
     pub first_spread: Millis,
-    /// random addition to every interval, as a share of it
+    /// Random addition to every interval, as a share of it.
     pub jitter: f64,
-    /// other members that are asked before an instance is called unhealthy
+    /// Number of other members asked to confirm a failure.
     pub second_opinions: u32,
-    /// half-life of the penalty for turns, see [`crate::damping`]; 0 is off
+    /// Half-life of the flap penalty (see [`crate::damping`]); 0 disables damping.
     pub flap_half_life: Millis,
-    /// penalty that holds an instance unhealthy
+    /// Penalty at which an instance is suppressed.
     pub flap_suppress: f64,
-    /// penalty below which it is let go
+    /// Penalty below which it is released.
     pub flap_reuse: f64,
 }
 
 impl Profile {
-    /// The numbers of flap damping.
+    /// Returns the flap damping parameters.
     pub fn damping(&self) -> damping::Numbers {
         let Self { flap_half_life: half_life, flap_suppress: suppress, flap_reuse: reuse, .. } = *self;
-        // two rules may each have set one of them
+        // The two thresholds may come from different rules.
         damping::Numbers { half_life, suppress, reuse: reuse.min(suppress) }
     }
 }
 
-/// Where one number of a profile comes from.
+/// The source of one parameter of a profile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Origin {
-    /// field of [`Profile`]
+    /// Field of [`Profile`].
     pub field: &'static str,
-    /// its value
+    /// Its value.
     pub value: String,
-    /// `switches`, `Nacos default`, `Muster default` for what Nacos has not, or the rule
+    /// `switches`, `Nacos default`, `Muster default` (for parameters that Nacos lacks), or the rule.
     pub source: String,
 }
 
 impl Rules {
-    /// Orders `rules` from wide to narrow; of two equally narrow ones the later wins.
+    /// Sorts `rules` by specificity. Among equally specific rules, the later one wins.
     pub fn new(mut rules: Vec<Rule>) -> Self {
         rules.sort_by_key(|rule| rule.scope.weight());
         Self(rules)
     }
 
-    /// The numbers for `cluster` of `service` whose checker is `kind`.
+    /// Returns the parameters for `cluster` of `service` with checker `kind`.
     pub fn resolve(&self, switches: &Switches, service: &ServiceKey, cluster: &str, kind: &str) -> Profile {
         self.explain(switches, service, cluster, kind).0
     }
 
-    /// The numbers, and for each where it comes from.
+    /// Like [`resolve`](Self::resolve), but also returns the source of each parameter.
     pub fn explain(
         &self,
         switches: &Switches,
@@ -229,7 +228,7 @@ impl Picker<'_> {
     }
 }
 
-/// A plugin without switches of its own is paced like TCP.
+/// Plugins without their own switches use the TCP intervals.
 fn params_of(switches: &Switches, kind: &str) -> HealthParams {
     match kind {
         "HTTP" => switches.http_health_params,
@@ -238,16 +237,16 @@ fn params_of(switches: &Switches, kind: &str) -> HealthParams {
     }
 }
 
-/// How a check went, with what the interval adapts to.
+/// The result of a probe, from which the next interval is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Result {
-    /// what the checker concluded
+    /// The checker's verdict.
     pub outcome: Outcome,
-    /// how long it took
+    /// Duration of the probe.
     pub took: Millis,
 }
 
-/// Counts of one instance: what it takes to turn.
+/// Consecutive verdicts of one instance towards a health transition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     passes: u32,
@@ -265,7 +264,7 @@ impl Counts {
         self.failures
     }
 
-    /// Counts `outcome` of an instance that is `healthy` now; answers its new health when that changes.
+    /// Records `outcome` for an instance whose health is `healthy`. Returns the new health on a transition.
     ///
     /// Source: Nacos `HealthCheckCommonV2` (checkOk, checkFail, checkFailNow).
     pub fn count(&mut self, healthy: bool, outcome: Outcome, profile: &Profile) -> Option<bool> {
@@ -294,15 +293,15 @@ impl Counts {
     }
 }
 
-/// Whether an instance that failed here is unhealthy, by what other members say who looked at it. Those who could not
-/// tell do not count. A tie is no: to be called dead for nothing is worse than to be found dead a little later.
+/// Returns whether a local failure wins a majority with the other members' verdicts, ignoring inconclusive
+/// ones. A tie does not confirm it: a false positive is worse than late detection.
 pub fn confirmed(others: &[Outcome]) -> bool {
     let count = |of: &[Outcome]| others.iter().filter(|outcome| of.contains(outcome)).count();
     let failed = 1 + count(&[Outcome::Failed, Outcome::FailedNow]);
     failed > count(&[Outcome::Passed, Outcome::Warning])
 }
 
-/// The interval after a check, from the one before it. Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
+/// Computes the next interval as a moving average. Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
 pub fn next_interval(interval: Millis, result: &Result, profile: &Profile) -> Millis {
     let sample = match result.outcome {
         Outcome::Passed | Outcome::Warning => result.took.0,

@@ -21,12 +21,12 @@ pub struct HostRule {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
-    /// in lower case, without the dot at the end
+    /// Lower case, without a trailing dot.
     Name(String),
     Network(IpNet),
 }
 
-/// A text that is no [`HostRule`].
+/// Error for a malformed [`HostRule`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{text:?} is not a host with ports, such as \"auth.example:443\", \"10.1.0.0/16:8000-8100\" or \"[fd00::/8]:*\"{why}"
@@ -37,7 +37,8 @@ pub struct NotAHost {
 }
 
 impl HostRule {
-    /// Returns the narrowest rule that allows this destination: by name where a name may lead there, else by address.
+    /// Returns the narrowest rule that allows this destination: by name unless the address is restricted,
+    /// otherwise by address.
     pub fn allowing(name: Option<&str>, address: IpAddr, port: u16) -> Self {
         let address = address.to_canonical();
         let place = match name {
@@ -47,7 +48,7 @@ impl HostRule {
         Self { place, low: port, high: port }
     }
 
-    /// Whether it speaks of this place. No name leads to a special one.
+    /// Returns whether the rule matches this destination. Names never match restricted addresses.
     pub fn matches(&self, name: Option<&str>, address: IpAddr, port: u16) -> bool {
         (self.low..=self.high).contains(&port)
             && match &self.place {
@@ -86,7 +87,7 @@ fn place_of(text: &str) -> Result<Place, &'static str> {
         return network_of(inner).filter(|_| inner.contains(':')).ok_or("")?;
     }
     if text.contains(':') {
-        return Err("; IPv6 goes into [ ]");
+        return Err("; enclose IPv6 addresses in [ ]");
     }
     match network_of(text) {
         Some(place) => place,
@@ -96,11 +97,11 @@ fn place_of(text: &str) -> Result<Place, &'static str> {
 }
 
 fn network_of(text: &str) -> Option<Result<Place, &'static str>> {
-    let beyond = |_| ": the address has bits beyond the length of its network";
+    let beyond = |_| ": the address has bits set beyond the prefix length";
     Some(network::network(text)?.map(Place::Network).map_err(beyond))
 }
 
-/// Letters, digits, `-` and `_` with dots between them, and nothing that a resolver could take for an address.
+/// Returns whether `text` is a host name that no resolver could interpret as an address.
 fn is_name(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
     let label = |label: &str| {
@@ -197,7 +198,7 @@ mod tests {
             let error = text.parse::<HostRule>().unwrap_err().to_string();
             assert!(error.contains("\"auth.example:443\""), "{text}: {error}");
         }
-        assert!("10.1.2.3/8:1".parse::<HostRule>().unwrap_err().to_string().contains("beyond the length"));
-        assert!("fd00::1:443".parse::<HostRule>().unwrap_err().to_string().ends_with("IPv6 goes into [ ]"));
+        assert!("10.1.2.3/8:1".parse::<HostRule>().unwrap_err().to_string().contains("beyond the prefix length"));
+        assert!("fd00::1:443".parse::<HostRule>().unwrap_err().to_string().ends_with("enclose IPv6 addresses in [ ]"));
     }
 }

@@ -1,4 +1,4 @@
-//! The names of things, as types: what is parsed once at the edge stays parsed.
+//! Typed identifiers, parsed once at the edge.
 
 use arcstr::ArcStr;
 use serde::de::Error;
@@ -26,16 +26,16 @@ pub struct ServiceKey(Arc<Keyed>);
 
 #[derive(PartialEq, Eq)]
 struct Keyed {
-    /// made once: a registration looks its service up ten times
+    /// Precomputed: one registration looks up its service ten times.
     hash: u64,
-    /// the namespace, and `group@@name` behind it
+    /// The namespace followed by `group@@name`.
     text: Box<str>,
-    /// where group and name begin
+    /// Byte offsets of the group and the name.
     group: usize,
     name: usize,
 }
 
-/// A key as it is stored, and as keys are sorted.
+/// Serialized form and sort order of a key.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Parts<'a> {
     #[serde(borrow)]
@@ -46,21 +46,21 @@ struct Parts<'a> {
     name: Cow<'a, str>,
 }
 
-/// Clients choose the names: nobody can tell which ones have the same hash.
+/// Randomly seeded against hash flooding, because clients choose the names.
 static HASHES: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 impl From<Parts<'_>> for ServiceKey {
     fn from(Parts { namespace, group, name }: Parts<'_>) -> Self {
         let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
         let (group, name) = (namespace.len(), text.len() - name.len());
-        // In one piece: a hasher takes its time for each.
+        // A single write, because each one has a fixed cost.
         let mut hasher = HASHES.build_hasher();
         hasher.write(text.as_bytes());
         Self(Arc::new(Keyed { hash: hasher.finish() ^ group as u64, text, group, name }))
     }
 }
 
-/// Takes the hash that a [`ServiceKey`] has as it is, where another hasher would make a hash of it. For no other keys.
+/// Hasher that uses the precomputed hash of a [`ServiceKey`] unchanged. Not for other key types.
 #[derive(Debug, Default)]
 pub struct Prehashed(u64);
 
@@ -78,7 +78,6 @@ impl Hasher for Prehashed {
     }
 }
 
-/// Something for each service.
 pub(crate) type ByService<T> = HashMap<ServiceKey, T, BuildHasherDefault<Prehashed>>;
 
 impl Ord for ServiceKey {
@@ -147,7 +146,7 @@ impl ServiceKey {
         &self.0.text[self.0.group..]
     }
 
-    /// The same, copied.
+    /// Returns `group@@name` as an owned string.
     pub fn grouped(&self) -> String {
         self.as_grouped().to_owned()
     }
@@ -169,15 +168,15 @@ impl fmt::Debug for ServiceKey {
     }
 }
 
-/// `G@@s` as `(G, s)`; none without the separator. Cuts at the first one.
+/// Splits `G@@s` into `(G, s)` at the first separator.
 pub fn split_grouped(name: &str) -> Option<(&str, &str)> {
-    // every request asks this, and a search for text is prepared longer than names are
+    // Hot path: setting up a substring search costs more than scanning a short name.
     let at =
         name.as_bytes().windows(GROUP_SEPARATOR.len()).position(|two| two == GROUP_SEPARATOR.as_bytes())?;
     Some((&name[..at], &name[at + GROUP_SEPARATOR.len()..]))
 }
 
-/// [`str::trim`] for names and parameters: hardly any has blanks around it, and two bytes tell that.
+/// [`str::trim`] with a fast path for text that starts and ends with a visible ASCII character.
 #[inline]
 pub fn trimmed(text: &str) -> &str {
     let is_graphic = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_graphic);
@@ -189,19 +188,20 @@ fn or_default<'a>(text: &'a str, default: &'a str) -> &'a str {
     if text.is_empty() { default } else { text }
 }
 
-/// The name of a cluster, [`DEFAULT_CLUSTER`] for an empty one. That takes no memory of its own: nearly all instances are in it.
+/// Returns the cluster name, or [`DEFAULT_CLUSTER`] if it is empty. The default, which nearly all instances
+/// use, does not allocate.
 pub fn cluster(name: &str) -> ArcStr {
     if name.is_empty() || name == DEFAULT_CLUSTER { arcstr::literal!(DEFAULT_CLUSTER) } else { name.into() }
 }
 
-/// Who publishes or subscribes.
+/// Identifies a client that publishes or subscribes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClientId {
     /// An address over HTTP or UDP: `ip:port#true`, or `ip:port#false` for persistent instances.
     Address {
         /// `ip:port`
         address: ArcStr,
-        /// false for the client that holds a persistent instance
+        /// False for the client that holds a persistent instance.
         ephemeral: bool,
     },
     /// A connection that lives as long as its transport: `<ms>_<ip>_<port>`.
@@ -209,7 +209,7 @@ pub enum ClientId {
 }
 
 impl Hash for ClientId {
-    /// The text alone: a hasher takes its time for each piece, and no more than three clients have the same text.
+    /// Hashes only the text: each write has a fixed cost, and at most three clients share a text.
     fn hash<H: Hasher>(&self, state: &mut H) {
         let (Self::Address { address: text, .. } | Self::Connection(text)) = self;
         state.write(text.as_bytes());
@@ -222,7 +222,7 @@ impl ClientId {
         Self::Address { address: [ip, ":", itoa::Buffer::new().format(port)].concat().into(), ephemeral }
     }
 
-    /// Whether what it publishes is ephemeral.
+    /// Returns whether the client's instances are ephemeral.
     pub fn is_ephemeral(&self) -> bool {
         !matches!(self, Self::Address { ephemeral: false, .. })
     }

@@ -1,4 +1,4 @@
-//! One instance of a service, and the words Nacos reserves in its metadata.
+//! Service instances and the metadata keys that Nacos reserves.
 
 use crate::ids::{self, ServiceKey};
 use crate::time::Millis;
@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::metadata::Metadata;
 
-/// How often a client sends beats, in milliseconds. Source: Nacos `Constants.DEFAULT_HEART_BEAT_INTERVAL`.
+/// Default heartbeat interval. Source: Nacos `Constants.DEFAULT_HEART_BEAT_INTERVAL`.
 pub const BEAT_INTERVAL: Millis = Millis::from_secs(5);
-/// Silence after which an ephemeral HTTP instance turns unhealthy, in milliseconds.
-/// Source: Nacos `Constants.DEFAULT_HEART_BEAT_TIMEOUT`.
+/// Time without a heartbeat after which an ephemeral HTTP instance becomes unhealthy. Source: Nacos
+/// `Constants.DEFAULT_HEART_BEAT_TIMEOUT`.
 pub const BEAT_TIMEOUT: Millis = Millis::from_secs(15);
-/// Silence after which it is removed, in milliseconds. Source: Nacos `Constants.DEFAULT_IP_DELETE_TIMEOUT`.
+/// Time without a heartbeat after which it is removed. Source: Nacos `Constants.DEFAULT_IP_DELETE_TIMEOUT`.
 pub const DELETE_TIMEOUT: Millis = Millis::from_secs(30);
 
 /// Metadata key that overrides [`BEAT_INTERVAL`] for one instance (milliseconds, digits only).
@@ -34,19 +34,19 @@ pub struct Instance {
     pub ip: ArcStr,
     /// 0 to 65535
     pub port: u16,
-    /// name of the cluster within the service
+    /// Name of the cluster within the service.
     pub cluster: ArcStr,
     /// 0.0 to 10000.0
     pub weight: f64,
-    /// the real health, as beats or checks last found it
+    /// Actual health, from the latest heartbeats or health checks.
     pub healthy: bool,
-    /// false hides it from queries and pushes
+    /// False hides it from queries and pushes.
     pub enabled: bool,
-    /// whether it lives only as long as its client
+    /// Whether it lives only as long as its client.
     pub ephemeral: bool,
-    /// free key/value pairs
+    /// Arbitrary key/value pairs.
     pub metadata: Metadata,
-    /// an id that the client chose or a generator made; none means the simple one
+    /// Client-chosen or generated id; `None` means the `simple` format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<ArcStr>,
 }
@@ -67,7 +67,7 @@ impl Instance {
         }
     }
 
-    /// Keeps what is equal in `other` only once in memory: instances of a service mostly say the same of themselves.
+    /// Shares equal fields with `other` to save memory. Instances of a service mostly have the same metadata.
     pub(crate) fn share(&mut self, other: &Self) {
         if self.cluster == other.cluster {
             self.cluster = other.cluster.clone();
@@ -77,7 +77,7 @@ impl Instance {
         }
     }
 
-    /// What tells it from the others of its service, and what lists are sorted by.
+    /// Returns the key that identifies and orders instances within a service.
     pub(crate) fn place(&self) -> Place<'_> {
         (&self.ip, self.port, &self.cluster)
     }
@@ -101,23 +101,23 @@ impl Instance {
         }
     }
 
-    /// How often its client should beat.
+    /// Returns the heartbeat interval.
     pub fn beat_interval(&self) -> Millis {
         timing(&self.metadata, KEY_BEAT_INTERVAL).unwrap_or(BEAT_INTERVAL)
     }
 
-    /// Silence after which it is unhealthy.
+    /// Returns the time without a heartbeat after which it becomes unhealthy.
     pub fn beat_timeout(&self) -> Millis {
         timing(&self.metadata, KEY_BEAT_TIMEOUT).unwrap_or(BEAT_TIMEOUT)
     }
 
-    /// Silence after which it is removed.
+    /// Returns the time without a heartbeat after which it is removed.
     pub fn delete_timeout(&self) -> Millis {
         timing(&self.metadata, KEY_DELETE_TIMEOUT).unwrap_or(DELETE_TIMEOUT)
     }
 }
 
-/// The reserved timing `key` in `metadata`: only digits count, all else means the default.
+/// Parses the reserved timing `key` in `metadata`. Returns `None` unless it is all digits.
 pub fn timing(metadata: &Metadata, key: &str) -> Option<Millis> {
     let text = metadata.get(key)?;
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
@@ -127,37 +127,37 @@ pub fn timing(metadata: &Metadata, key: &str) -> Option<Millis> {
     }
 }
 
-/// What operators changed about an instance, kept apart from what its client publishes.
+/// Operator overrides for an instance, stored separately from what its client publishes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Overlay {
-    /// replaces the published flag
+    /// Replaces the published flag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// replaces the published weight
+    /// Replaces the published weight.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<f64>,
-    /// put over the published metadata: may override keys, never removes them
+    /// Merged over the published metadata. Can override keys but not remove them.
     #[serde(default, skip_serializing_if = "Metadata::is_empty")]
     pub metadata: Metadata,
 }
 
-/// The key of an overlay that says what an active check found of an ephemeral instance, whatever its client says of it. It is in
-/// the map so that members of earlier releases keep it.
+/// Overlay key for the result of an active check of an ephemeral instance, which overrides the client's
+/// report. It is in the metadata map so that older members preserve it.
 pub const KEY_CHECKED: &str = "muster.checked";
-/// Its value where the check fails.
+/// Value of [`KEY_CHECKED`] while the check fails.
 pub const FAILED: &str = "failed";
-/// `true` in the metadata of a service that wants warnings of checks in the metadata of its instances.
+/// Service metadata key. If `true`, check warnings are added to instance metadata.
 pub const KEY_WARNINGS: &str = "muster.warnings";
-/// There: the code of the warning.
+/// Instance metadata key that holds the warning code.
 pub const KEY_WARNING: &str = "muster.warning";
 
 impl Overlay {
-    /// Whether an active check calls the instance unhealthy.
+    /// Returns whether an active check marks the instance unhealthy.
     pub fn is_failed(&self) -> bool {
         self.metadata.get(KEY_CHECKED).is_some_and(|found| found == FAILED)
     }
 
-    /// `instance` as readers see it.
+    /// Returns `instance` with the overlay applied.
     pub fn apply(&self, instance: &Instance) -> Instance {
         let mut seen = instance.clone();
         seen.healthy &= !self.is_failed();

@@ -1,8 +1,8 @@
-//! The rules of Muster.
+//! Muster's domain logic, without I/O.
 //!
-//! What a registration, a missed beat, a verdict or a committed write *means* is decided here, without I/O:
-//! plain structs and functions, `now` as an argument, outputs as a list of effects. No runtime, socket, clock
-//! or lock. Nacos's wire forms and status codes are the shell's business.
+//! Decides the effect of a registration, a missed heartbeat, a verdict or a committed write. Functions take
+//! `now` as an argument and return a list of effects; there is no runtime, socket, clock or lock. Nacos's
+//! wire formats and status codes belong to the calling crates.
 
 pub mod access;
 pub mod audit;

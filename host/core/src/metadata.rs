@@ -6,15 +6,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt;
 
-/// Sorted by key, so that equal pairs encode to equal bytes; of two with one key the later counts. Cheap to clone.
+/// An immutable string map, sorted by key so that equal maps have equal bytes. The last duplicate key wins.
+/// Cheap to clone.
 ///
-/// All of it is one block, each key and value behind its length. Instances that name their pod or their start share nothing with
-/// each other, and a tree of strings would take 700 bytes for each where this takes 70.
+/// Stored as one block of length-prefixed strings. Per-instance values such as pod names cannot be shared,
+/// and a tree of strings would take 700 bytes where this takes 70.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Metadata(ArcStr);
 
-/// Lengths are written in digits of this base, lowest first; the base is added to all but the last. So they are ASCII, and the
-/// block is text.
+/// Lengths are little-endian varints in this base, with the base added to all digits but the last. All digits
+/// are ASCII, so the block is valid UTF-8.
 const BASE: usize = 64;
 
 fn write(block: &mut String, text: &str) {
@@ -27,7 +28,7 @@ fn write(block: &mut String, text: &str) {
     block.push_str(text);
 }
 
-/// Takes off what [`write`] wrote first.
+/// Removes and returns the first string of `block`.
 fn take<'a>(block: &mut &'a str) -> Option<&'a str> {
     let (mut length, mut worth, mut rest) = (0, 1, block.chars());
     loop {
@@ -44,7 +45,7 @@ fn take<'a>(block: &mut &'a str) -> Option<&'a str> {
 }
 
 impl Metadata {
-    /// Without pairs; takes no memory.
+    /// Creates an empty map without allocating.
     pub const fn new() -> Self {
         Self(ArcStr::new())
     }
@@ -60,20 +61,20 @@ impl Metadata {
         std::iter::from_fn(move || Some((take(&mut rest)?, take(&mut rest)?)))
     }
 
-    /// The same, copied.
+    /// Returns owned copies of all pairs, sorted by key.
     pub fn to_vec(&self) -> Vec<(String, String)> {
         self.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
     }
 
-    /// The value of `key`. Goes through the pairs.
+    /// Returns the value of `key`, by linear search.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.iter().find(|(own, _)| *own == key).map(|(_, value)| value)
     }
 
-    /// Reads a map whose values are written as `V`. Where `text` makes none of a value, its pair is left out.
+    /// Deserializes a map with values of type `V`, skipping pairs for which `text` returns `None`.
     ///
     /// # Errors
-    /// Those of the deserializer.
+    /// Returns the deserializer's error.
     pub fn read<'de, D: Deserializer<'de>, V: Deserialize<'de>>(
         deserializer: D,
         text: fn(V) -> Option<String>,
@@ -148,7 +149,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     proptest! {
-        /// Data files and other members have it as the JSON of such a map.
+        /// Data files and cluster messages depend on this JSON format.
         #[test]
         fn it_is_read_and_written_as_a_sorted_map(
             pairs in prop::collection::vec(("[ab\"\u{e9}]{0,2}", "(?s).{0,80}|x{4090,4100}"), 0..8),

@@ -1,15 +1,15 @@
-//! Addresses and networks: what a text stands for, and which places no wider network leads to.
+//! Parsing of addresses and networks, and the restricted ranges that guard against server-side request
+//! forgery.
 //!
-//! One notion for all that a node dials on somebody's word: the targets of health checks ([`crate::targets`]) and
-//! what plugins may reach beyond them.
+//! Shared by health check targets ([`crate::targets`]) and the additional hosts that plugins may connect to.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 
-/// Places that lead to the node itself, to its neighbours on the wire, or to the machine's own keys. No wider network
-/// and no name leads there: a rule has to lie wholly within the narrowest of these that holds the address.
+/// Loopback, link-local and cloud metadata ranges. Host names and wider networks never match them: a rule
+/// must lie entirely within the narrowest range that contains the address.
 pub const SPECIAL: [IpNet; 18] = [
-    // "this host", which Linux takes for the loopback. Source: RFC 1122, section 3.2.1.3.
+    // "This host", which Linux treats as loopback. Source: RFC 1122, section 3.2.1.3.
     v4(0, 0, 0, 0, 8),
     v6([0; 8], 128),
     // loopback
@@ -20,7 +20,7 @@ pub const SPECIAL: [IpNet; 18] = [
     v6([0xfe80, 0, 0, 0, 0, 0, 0, 0], 10),
     // metadata of AWS, GCP, Azure and others
     v4(169, 254, 169, 254, 32),
-    // the services of AWS for its instances: metadata, keys of EKS pods, names
+    // AWS instance services: metadata, EKS pod credentials, DNS
     v6([0xfd00, 0xec2, 0, 0, 0, 0, 0, 0], 32),
     v6([0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254], 128),
     // metadata of GCP, Oracle Cloud, Scaleway and Akamai over IPv6
@@ -28,7 +28,7 @@ pub const SPECIAL: [IpNet; 18] = [
     v6([0xfd00, 0xc1, 0, 0, 0, 0, 0xa9fe, 0xa9fe], 128),
     v6([0xfd00, 0x42, 0, 0, 0, 0, 0, 0x42], 128),
     v6([0xfd00, 0xa9fe, 0xa9fe, 0, 0, 0, 0, 1], 128),
-    // of Alibaba Cloud, of Volcengine, of Oracle Cloud's older shapes, and what Azure's machines ask for their settings
+    // metadata of Alibaba Cloud, Volcengine and older Oracle Cloud shapes; Azure's WireServer
     v4(100, 100, 100, 200, 32),
     v6([0xfd00, 0x100, 0, 0, 0, 0, 0x100, 0x200], 128),
     v4(100, 96, 0, 96, 32),
@@ -44,16 +44,16 @@ pub(crate) const fn v6(s: [u16; 8], length: u8) -> IpNet {
     IpNet::new_assert(IpAddr::V6(Ipv6Addr::new(s[0], s[1], s[2], s[3], s[4], s[5], s[6], s[7])), length)
 }
 
-/// The narrowest special network that holds `address`.
+/// Returns the narrowest restricted network that contains `address`.
 pub fn special(address: IpAddr) -> Option<IpNet> {
     let own = SPECIAL.into_iter().filter(|net| net.contains(&address)).max_by_key(IpNet::prefix_len);
     own.or_else(|| {
-        // a translator on the way makes a special address of it
+        // Address translation would map it to a restricted address.
         special(IpAddr::V4(translated(address)?)).map(|_| IpNet::from(address))
     })
 }
 
-/// The IPv4 address that a translator makes of an IPv6 one: NAT64 (RFC 6052, RFC 8215), 6to4 (RFC 3056),
+/// Returns the IPv4 address embedded in an IPv6 one: NAT64 (RFC 6052, RFC 8215), 6to4 (RFC 3056) or
 /// IPv4-compatible (RFC 4291).
 pub fn translated(address: IpAddr) -> Option<Ipv4Addr> {
     let IpAddr::V6(outer) = address else { return None };
@@ -67,23 +67,23 @@ pub fn translated(address: IpAddr) -> Option<Ipv4Addr> {
     }
 }
 
-/// Whether a rule that allows `net` allows `address`: a special place has to be named, by itself or by a network wholly
-/// within it. `address` is canonical ([`IpAddr::to_canonical`]), as networks of [`network`] are.
+/// Returns whether a rule for `net` allows `address`. A restricted address requires `net` to lie within its
+/// range. `address` must be canonical ([`IpAddr::to_canonical`]), like the results of [`parse_network`].
 pub fn leads_to(net: &IpNet, address: IpAddr) -> bool {
     net.contains(&address) && special(address).is_none_or(|special| special.contains(net))
 }
 
-/// The address that a host is written as; none for a name. Brackets and the zone of `fe80::1%eth0` are no part of it.
+/// Parses an IP literal, ignoring brackets and a zone as in `fe80::1%eth0`. Returns `None` for a name.
 pub fn literal(host: &str) -> Option<IpAddr> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let bare = bare.split_once('%').map_or(bare, |(address, _)| address);
     bare.parse().ok()
 }
 
-/// An address or a network; none when the text is neither.
+/// Parses an address or a network. Returns `None` if `text` is neither.
 ///
 /// # Errors
-/// The network that was meant, where the address has bits beyond its length.
+/// Returns the truncated network if the address has bits set beyond the prefix length.
 pub fn network(text: &str) -> Option<Result<IpNet, IpNet>> {
     let net = match text.parse::<IpAddr>() {
         Ok(address) => IpNet::from(address),
@@ -92,7 +92,7 @@ pub fn network(text: &str) -> Option<Result<IpNet, IpNet>> {
     if net.trunc() != net {
         return Some(Err(net.trunc()));
     }
-    // an IPv4 network in the clothes of IPv6
+    // Convert an IPv4-mapped network to IPv4.
     Some(Ok(match net.addr().to_canonical() {
         canonical @ IpAddr::V4(_) if net.addr().is_ipv6() && net.prefix_len() >= 96 => {
             IpNet::new(canonical, net.prefix_len() - 96).unwrap_or(net)

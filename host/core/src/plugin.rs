@@ -1,4 +1,4 @@
-//! What passes between the rules and the plugins, in the rules' own words.
+//! Domain types exchanged with plugins.
 
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -8,16 +8,16 @@ use std::time::Duration;
 /// Settings of a plugin, flattened to text.
 pub type Settings = BTreeMap<String, String>;
 
-/// Upper bounds of the `[limits]` of a manifest; none leaves it to the manifest.
+/// Caps on the `[limits]` of a manifest. `None` accepts the manifest's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bounds {
-    /// bytes of linear memory
+    /// Bytes of linear memory.
     pub memory: Option<u64>,
     /// CPU time of one call
     pub cpu: Option<Duration>,
-    /// connections that one check may open
+    /// Connections that one check may open.
     pub connections: Option<u32>,
-    /// bytes that one check may send and receive together
+    /// Bytes that one check may send and receive together.
     pub traffic: Option<u64>,
 }
 
@@ -25,20 +25,20 @@ pub struct Bounds {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// healthy
+    /// Healthy.
     Passed,
-    /// healthy, but worth showing
+    /// Healthy, but worth showing.
     Warning,
-    /// counts towards the threshold
+    /// Counts towards the failure threshold.
     Failed,
-    /// unhealthy at once
+    /// Marks the instance unhealthy immediately.
     FailedNow,
-    /// could not tell: health stays as it is
+    /// No conclusion; health is unchanged.
     Inconclusive,
 }
 
 impl Outcome {
-    /// The stable word of metrics, logs and the command line.
+    /// Returns the stable name used in metrics, logs and the CLI.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Passed => "passed",
@@ -50,42 +50,42 @@ impl Outcome {
     }
 }
 
-/// What a checker says of its target.
+/// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// what follows from it
+    /// Effect on health.
     pub outcome: Outcome,
-    /// a short stable dotted word, at most 64 bytes
+    /// Stable dotted code, at most 64 bytes.
     pub code: String,
-    /// for people, at most 256 bytes
+    /// Human-readable message, at most 256 bytes.
     pub message: String,
-    /// what was learnt, at most 16 pairs
+    /// Observations about the target, at most 16 pairs.
     pub facts: Vec<(String, String)>,
 }
 
 impl Verdict {
-    /// A verdict of the host itself, without facts.
+    /// Creates a verdict that the host issues itself, without facts.
     pub fn of_host(outcome: Outcome, code: &str, message: impl Into<String>) -> Self {
         Self { outcome, code: code.to_owned(), message: message.into(), facts: Vec::new() }
     }
 }
 
-/// What a health check looks at.
+/// The target of a health check.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Target {
-    /// literal address, or the host name the instance was registered with
+    /// Literal address, or the host name the instance was registered with.
     pub address: String,
-    /// port to check
+    /// Port to check.
     pub port: u16,
-    /// namespace id
+    /// Namespace id.
     pub namespace: String,
-    /// group of the service
+    /// Group of the service.
     pub group: String,
-    /// bare service name
+    /// Bare service name.
     pub service: String,
-    /// cluster of the instance
+    /// Cluster of the instance.
     pub cluster: String,
-    /// the instance's metadata, overlay included
+    /// The instance's metadata, overlay included.
     pub metadata: Vec<(String, String)>,
 }
 
@@ -94,36 +94,36 @@ pub struct Target {
 pub struct FoundMember {
     /// IP address or host name
     pub address: String,
-    /// none means the main port setting
+    /// None means the main port setting.
     pub port: Option<u16>,
-    /// free key/value pairs
+    /// Arbitrary key/value pairs.
     pub metadata: Vec<(String, String)>,
 }
 
-/// What a member lookup answers.
+/// The response of a member lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LookupAnswer {
-    /// a new list
+    /// A new list.
     Changed {
-        /// the servers
+        /// The servers.
         members: Vec<FoundMember>,
-        /// given back on the next call, at most 4 KiB
+        /// Opaque state passed to the next call, at most 4 KiB.
         cookie: Vec<u8>,
-        /// when to ask again
+        /// Delay before the next lookup.
         next: Millis,
-        /// a name server would not say whether there are IPv6 addresses: members that have one may be missing
+        /// The DNS query for IPv6 addresses failed, so members with one may be missing.
         lacks_ipv6: bool,
     },
-    /// nothing new; when to ask again
+    /// No change; holds the delay before the next lookup.
     Unchanged(Millis),
 }
 
-/// What a push filter answers.
+/// The response of a push filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selection {
-    /// the whole list
+    /// The whole list.
     All,
-    /// ascending indices into the list, none twice, all in range
+    /// Ascending indices into the list, none twice, all in range.
     Only(Vec<u32>),
 }
 
@@ -131,16 +131,16 @@ pub enum Selection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PluginKind {
-    /// checks one instance
+    /// Checks one instance.
     HealthCheck,
-    /// finds the servers of the cluster
+    /// Finds the servers of the cluster.
     MemberLookup,
-    /// narrows a list for one subscriber
+    /// Narrows a list for one subscriber.
     PushFilter,
 }
 
 impl PluginKind {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Self; 3] = [Self::HealthCheck, Self::MemberLookup, Self::PushFilter];
 
     /// The kind whose world has this name.
@@ -158,23 +158,23 @@ impl PluginKind {
     }
 }
 
-/// What a plugin says about one of its settings.
+/// Schema of one plugin setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingSpec {
-    /// name of the setting
+    /// Name of the setting.
     pub key: String,
-    /// what it may hold
+    /// Value type.
     pub kind: SettingKind,
-    /// whether it must be given
+    /// Whether it must be given.
     pub required: bool,
-    /// what is passed when it is not
+    /// Default value.
     pub default: Option<String>,
-    /// for people
+    /// Human-readable description.
     pub summary: String,
 }
 
 impl SettingSpec {
-    /// A value that it may have.
+    /// Returns a plausible valid value.
     fn likely(&self, secret: &str) -> String {
         match &self.kind {
             SettingKind::Text if self.key.contains("url") => "http://127.0.0.1:1/".into(),
@@ -187,47 +187,47 @@ impl SettingSpec {
     }
 }
 
-/// What a setting may hold.
+/// Value type of a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SettingKind {
-    /// any text
+    /// Any text.
     Text,
-    /// a whole number within inclusive bounds
+    /// A whole number within inclusive bounds.
     Integer(i32, i32),
     /// `true` or `false`
     Boolean,
-    /// one of these words
+    /// One of these words.
     Choice(Vec<String>),
-    /// a reference to a secret of the node
+    /// A reference to a secret of the node.
     Secret,
 }
 
-/// One thing wrong with the settings of a plugin.
+/// A validation error in a plugin's settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("setting '{key}': {message}")]
 pub struct SettingProblem {
-    /// the setting
+    /// The setting.
     pub key: String,
-    /// what is wrong and what would be right
+    /// The problem and the expected value.
     pub message: String,
 }
 
-/// What a plugin says it is.
+/// A plugin's self-description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Descriptor {
-    /// the word that selects it
+    /// Name that selects the plugin.
     pub name: String,
-    /// its own version
+    /// Its own version.
     pub version: String,
-    /// one line for people
+    /// One-line description.
     pub summary: String,
-    /// what it can be told
+    /// Supported settings.
     pub settings: Vec<SettingSpec>,
 }
 
 impl Descriptor {
-    /// Everything about `settings` that can be judged without asking the plugin: unknown keys, missing ones,
-    /// wrong kinds. Empty when all is well.
+    /// Validates `settings` against the schema without calling the plugin. Returns all unknown keys, missing
+    /// keys and type errors.
     pub fn problems(&self, settings: &Settings) -> Vec<SettingProblem> {
         let unknown =
             settings.keys().filter(|key| !self.settings.iter().any(|s| s.key == **key)).map(|key| {
@@ -249,7 +249,7 @@ impl Descriptor {
         unknown.chain(wrong).collect()
     }
 
-    /// `given` with what is required besides, made up, and `secret` for every secret.
+    /// Fills in sample values for missing required settings, and `secret` for missing secrets.
     pub fn completed(&self, mut given: Settings, secret: &str) -> Settings {
         for spec in &self.settings {
             let wanted = spec.kind == SettingKind::Secret || (spec.required && spec.default.is_none());
@@ -260,7 +260,7 @@ impl Descriptor {
         given
     }
 
-    /// `settings` with the defaults of everything left out.
+    /// Returns `settings` with defaults filled in.
     pub fn with_defaults(&self, settings: &Settings) -> Settings {
         let mut complete = settings.clone();
         for spec in &self.settings {
@@ -278,7 +278,6 @@ impl Descriptor {
 }
 
 impl SettingKind {
-    /// What is wrong with `text`; none when it fits.
     fn problem(&self, text: &str) -> Option<String> {
         match self {
             Self::Text | Self::Secret => None,

@@ -1,4 +1,4 @@
-//! What is stored about a service beside its instances: threshold, selector, metadata, cluster settings.
+//! Stored service metadata: protection threshold, selector, metadata and service cluster settings.
 
 use crate::instance::Metadata;
 use serde::{Deserialize, Serialize};
@@ -7,35 +7,35 @@ use std::collections::BTreeMap;
 /// Stored service metadata. Its presence switches selector and protection on (Nacos `ServiceUtil`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceMetadata {
-    /// whether the service holds ephemeral instances
+    /// Whether the service holds ephemeral instances.
     #[serde(default)]
     pub ephemeral: bool,
     /// 0.0 to 1.0 is meant; a negative one counts as 0
     #[serde(default)]
     pub protect_threshold: f32,
-    /// free key/value pairs
+    /// Arbitrary key/value pairs.
     #[serde(default)]
     pub metadata: Metadata,
-    /// who may be sent what
+    /// Filters instances per subscriber.
     #[serde(default)]
     pub selector: Selector,
-    /// settings of named clusters; a cluster without an entry has [`ClusterSettings::default`]
+    /// Settings of named clusters; a cluster without an entry has [`ClusterSettings::default`].
     #[serde(default)]
     pub clusters: BTreeMap<String, ClusterSettings>,
 }
 
-/// A rule that narrows a list by what is known of the subscriber.
+/// A rule that filters instances by attributes of the subscriber.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub enum Selector {
-    /// everybody gets everything
+    /// No filtering.
     #[default]
     None,
-    /// label equality through a CMDB; without one it filters nothing
+    /// Label equality through a CMDB; without one it filters nothing.
     Label {
-        /// as the operator wrote it
+        /// As the operator wrote it.
         expression: String,
-        /// the label names that must be equal
+        /// The label names that must be equal.
         labels: Vec<String>,
     },
 }
@@ -43,10 +43,10 @@ pub enum Selector {
 /// Why a selector was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SelectorError {
-    /// no selector of that name
+    /// No selector of that name.
     #[error("not match any type of selector!")]
     UnknownType,
-    /// not `CONSUMER.label.x = PROVIDER.label.x [& …]`
+    /// Not `CONSUMER.label.x = PROVIDER.label.x [& …]`.
     #[error("parse expression failed!")]
     Expression,
 }
@@ -80,13 +80,13 @@ fn label_of(term: &str) -> Option<String> {
 /// Settings of one cluster of a service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClusterSettings {
-    /// port that is checked when the instance's own is not. Source: Nacos `ClusterMetadata` (80)
+    /// Port that is checked when the instance's own is not. Source: Nacos `ClusterMetadata` (80).
     pub check_port: u16,
-    /// check each instance at its own port
+    /// Check each instance at its own port.
     pub use_instance_port: bool,
-    /// which checker, and its settings
+    /// Which checker, and its settings.
     pub checker: CheckerSettings,
-    /// free key/value pairs
+    /// Arbitrary key/value pairs.
     #[serde(default)]
     pub metadata: Metadata,
 }
@@ -105,9 +105,9 @@ impl Default for ClusterSettings {
 /// `healthChecker`: its type and, flattened to text, everything else the operator wrote.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CheckerSettings {
-    /// the word that selects the plugin: `TCP`, `HTTP`, `MYSQL`, `NONE` or a plugin's own name
+    /// Plugin name: `TCP`, `HTTP`, `MYSQL`, `NONE` or a custom one.
     pub kind: String,
-    /// the other fields of the object
+    /// The other fields of the object.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
 }
@@ -122,7 +122,7 @@ impl Default for CheckerSettings {
 }
 
 impl CheckerSettings {
-    /// Whether instances are checked at all.
+    /// Returns whether health checks are disabled.
     pub fn is_none(&self) -> bool {
         self.kind == NO_CHECKER
     }

@@ -1,4 +1,4 @@
-//! The node-wide switches that operators turn at run time (`operator/switches`).
+//! Node-wide switches that operators change at run time (`operator/switches`).
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,11 +9,11 @@ pub const SWITCH_DOMAIN: &str = "00-00---000-NACOS_SWITCH_DOMAIN-000---00-00";
 /// How the interval between checks adapts, in milliseconds. Source: Nacos `SwitchDomain.HealthParams`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HealthParams {
-    /// longest interval, ms
+    /// Longest interval, ms.
     pub max: u64,
-    /// shortest interval, ms
+    /// Shortest interval, ms.
     pub min: u64,
-    /// weight of the former interval, 0 to 1
+    /// Smoothing weight of the previous interval, 0 to 1.
     pub factor: f64,
 }
 
@@ -21,73 +21,73 @@ pub struct HealthParams {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Switches {
-    /// always [`SWITCH_DOMAIN`]
+    /// Always [`SWITCH_DOMAIN`].
     pub name: String,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub masters: Option<Vec<String>>,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub ad_weight_map: BTreeMap<String, i32>,
     /// `cacheMillis` of replies, ms
     pub default_push_cache_millis: u64,
-    /// how often clients send beats, ms
+    /// Heartbeat interval in milliseconds.
     pub client_beat_interval: u64,
     /// `cacheMillis` of 1.x replies without a subscription, ms
     pub default_cache_millis: u64,
-    /// unused since Nacos 2, kept for the record
+    /// Unused since Nacos 2; kept for compatibility.
     pub distro_threshold: f64,
-    /// whether beats and active checks change health
+    /// Whether heartbeats and active checks change health.
     pub health_check_enabled: bool,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub auto_change_health_check_enabled: bool,
-    /// whether responsibility is shared between members
+    /// Whether responsibility is shared between members.
     pub distro_enabled: bool,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub enable_standalone: bool,
-    /// whether subscribers are pushed to
+    /// Whether subscribers are pushed to.
     pub push_enabled: bool,
-    /// consecutive results that change health
+    /// Consecutive results that change health.
     pub check_times: u32,
-    /// interval of HTTP checks
+    /// Interval of HTTP checks.
     pub http_health_params: HealthParams,
-    /// interval of TCP checks, and of plugins that have none of their own
+    /// Interval of TCP checks, and of plugins that have none of their own.
     pub tcp_health_params: HealthParams,
-    /// interval of MYSQL checks
+    /// Interval of MYSQL checks.
     pub mysql_health_params: HealthParams,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub incremental_list: Vec<String>,
     /// 1.x peers only, ms
     pub server_status_synchronization_period_millis: u64,
     /// 1.x peers only, ms
     pub service_status_synchronization_period_millis: u64,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     #[serde(rename = "disableAddIP")]
     pub disable_add_ip: bool,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub send_beat_only: bool,
-    /// whether clients may leave the instance out of a beat
+    /// Whether clients may omit the instance from a heartbeat.
     pub light_beat_enabled: bool,
-    /// URL prefix → status answered instead
+    /// Status code to return instead, by URL prefix.
     pub limited_url_map: BTreeMap<String, u16>,
     /// 1.x peers only, ms
     pub distro_server_expired_millis: u64,
-    /// smallest Go client that gets UDP pushes
+    /// Minimum Go client version that gets UDP pushes.
     pub push_go_version: String,
-    /// smallest Java client that gets UDP pushes
+    /// Minimum Java client version that gets UDP pushes.
     pub push_java_version: String,
-    /// smallest DNS-F client that gets UDP pushes
+    /// Minimum DNS-F client version that gets UDP pushes.
     pub push_python_version: String,
-    /// smallest C client that gets UDP pushes
+    /// Minimum C client version that gets UDP pushes.
     pub push_c_version: String,
-    /// smallest C# client that gets UDP pushes
+    /// Minimum C# client version that gets UDP pushes.
     #[serde(rename = "pushCSharpVersion")]
     pub push_csharp_version: String,
-    /// unused by Muster, kept for the record
+    /// Unused; kept for compatibility.
     pub enable_authentication: bool,
-    /// a server status that replaces the computed one
+    /// A server status that replaces the computed one.
     pub overridden_server_status: Option<String>,
-    /// `ephemeral` of registrations that do not say
+    /// Default of `ephemeral` in registrations.
     pub default_instance_ephemeral: bool,
-    /// services that are checked though checks are off
+    /// Services that are checked though checks are off.
     pub health_check_white_list: Vec<String>,
     /// 1.x only
     pub checksum: Option<String>,
@@ -137,21 +137,21 @@ impl Default for Switches {
 /// The statuses a node can have or be given. Source: Nacos `ServerStatus`.
 pub const SERVER_STATUSES: [&str; 6] = ["UP", "DOWN", "STARTING", "PAUSED", "WRITE_ONLY", "READ_ONLY"];
 
-/// A switch value that does not fit its entry.
+/// Error for an invalid switch value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{entry}: {message}")]
 pub struct SwitchError {
-    /// the entry
+    /// The entry.
     pub entry: String,
-    /// what would fit
+    /// Describes the valid values.
     pub message: String,
 }
 
 impl Switches {
-    /// Sets `entry` to `value`. Answers false for an entry nobody knows, which changes nothing (N180).
+    /// Sets `entry` to `value`. Returns false, and changes nothing, for an unknown entry (N180).
     ///
     /// # Errors
-    /// [`SwitchError`] when the value does not fit.
+    /// Returns [`SwitchError`] if the value is invalid.
     pub fn set(&mut self, entry: &str, value: &str) -> Result<bool, SwitchError> {
         let value = value.trim();
         let refuse =
@@ -237,7 +237,7 @@ impl Switches {
     }
 }
 
-/// Nacos's spellings of a truth value on v1. Source: Nacos `ConvertUtils.toBoolean`.
+/// Parses a boolean as the Nacos v1 API does. Source: Nacos `ConvertUtils.toBoolean`.
 pub fn flag_of(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "on" | "1" => Some(true),

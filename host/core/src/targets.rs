@@ -1,7 +1,7 @@
-//! Whom a node may dial for its health checks.
+//! Allow-list for health check targets.
 //!
-//! Whoever may register an instance chooses an address that this node then connects to, again and again. What is judged
-//! is that address: of an instance that was registered by name, the one that is dialled next.
+//! Any client that can register an instance chooses an address that this node connects to repeatedly. For a
+//! host name, the resolved address is checked before each connection.
 
 use crate::network::{self, leads_to, translated, v4, v6};
 use core::fmt;
@@ -9,7 +9,8 @@ use core::net::IpAddr;
 use core::str::FromStr;
 use ipnet::IpNet;
 
-/// The networks that a node may dial for its health checks: somebody allows an address and nobody excludes it.
+/// The networks that health checks may connect to. An address must be allowed by one rule and excluded by
+/// none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Targets(Vec<TargetRule>);
 
@@ -20,16 +21,16 @@ impl Default for Targets {
     }
 }
 
-/// An address that this node does not dial for health checks.
+/// Error for an address that health checks may not connect to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this node may not dial {address} for health checks: {}",
     if *excluded { "the setting health.targets excludes it" } else { "the setting health.targets does not name it" }
 )]
 pub struct OffLimits {
-    /// the address
+    /// The address.
     pub address: IpAddr,
-    /// whether it is excluded; else it is not named
+    /// True if a rule excludes it, false if no rule allows it.
     pub excluded: bool,
 }
 
@@ -44,10 +45,10 @@ impl Targets {
         Self(vec![TargetRule { excludes: false, whom: Whom::Private }])
     }
 
-    /// Those that these rules allow, in any order; none when there are none.
+    /// Creates a list from `rules`, in any order. An empty list allows nothing.
     ///
     /// # Errors
-    /// [`OnlyExclusions`]
+    /// Returns [`OnlyExclusions`] if all rules are exclusions.
     pub fn new(rules: Vec<TargetRule>) -> Result<Self, OnlyExclusions> {
         if !rules.is_empty() && rules.iter().all(|rule| rule.excludes) {
             return Err(OnlyExclusions);
@@ -60,10 +61,10 @@ impl Targets {
         &self.0
     }
 
-    /// Whether `address` may be dialled.
+    /// Checks whether `address` is allowed.
     ///
     /// # Errors
-    /// [`OffLimits`]
+    /// Returns [`TargetDenied`] if it is not.
     pub fn judge(&self, address: IpAddr) -> Result<(), OffLimits> {
         let address = address.to_canonical();
         let excluded = self.0.iter().any(|rule| rule.excludes && rule.whom.holds(address));
@@ -71,17 +72,17 @@ impl Targets {
         if named && !excluded { Ok(()) } else { Err(OffLimits { address, excluded }) }
     }
 
-    /// The same for the host of an instance. A name passes: it is judged when it is known what it stands for.
+    /// Checks the host of an instance. Names pass; they are checked after resolution.
     ///
     /// # Errors
-    /// [`OffLimits`]
+    /// Returns [`TargetDenied`] for an address that is not allowed.
     pub fn judge_host(&self, host: &str) -> Result<(), OffLimits> {
         network::literal(host).map_or(Ok(()), |address| self.judge(address))
     }
 }
 
-/// One entry of the list: `any`, `private`, `loopback`, `link-local`, an address or a network, with `!` before it where
-/// it excludes.
+/// One entry of the list: `any`, `private`, `loopback`, `link-local`, an address or a network. A leading `!`
+/// excludes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetRule {
     excludes: bool,
@@ -124,25 +125,25 @@ impl Whom {
         }
     }
 
-    /// Special places have to be named.
+    /// Matches restricted addresses only if they are listed explicitly.
     fn allows(&self, address: IpAddr) -> bool {
         self.networks().iter().any(|net| leads_to(net, address))
     }
 
-    /// Special or not, and also where a translator makes it of the address.
+    /// Also matches restricted addresses and embedded IPv4 addresses.
     fn holds(&self, address: IpAddr) -> bool {
         let both = [Some(address), translated(address).map(IpAddr::V4)];
         both.iter().flatten().any(|address| self.networks().iter().any(|net| net.contains(address)))
     }
 }
 
-/// A text that is no [`TargetRule`].
+/// Error for a malformed [`TargetRule`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotATarget {
-    /// bits beyond the length of the network
-    #[error("{0:?} has bits beyond the length of its network; write \"{1}\"")]
+    /// The address has bits set beyond the prefix length.
+    #[error("{0:?} has bits set beyond the prefix length; write \"{1}\"")]
     TooLong(String, TargetRule),
-    /// nothing of what it can be
+    /// Not a keyword, address or network.
     #[error(
         "{0:?} is none of \"any\", \"private\", \"loopback\", \"link-local\", an address such as \"10.1.2.3\" and a network such \
          as \"10.1.0.0/16\""
@@ -150,10 +151,10 @@ pub enum NotATarget {
     Unknown(String),
 }
 
-/// A list that would allow nobody by excluding some.
+/// Error for a list that has only exclusions and so allows nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "it only excludes, and so allows nobody; add \"any\" and \"loopback\", or write [] if nobody is meant"
+    "it has only exclusions and allows nothing; add \"any\" and \"loopback\", or write [] to deny all targets"
 )]
 pub struct OnlyExclusions;
 
@@ -199,7 +200,7 @@ mod tests {
         targets.judge_host(address).is_ok()
     }
 
-    /// Everything that the machine or its neighbours answer with more than a stranger should have.
+    /// Link-local and cloud metadata addresses, in various notations.
     const NAMED_ONLY: [&str; 22] = [
         "169.254.0.1",
         "169.254.169.254",

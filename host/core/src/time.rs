@@ -1,10 +1,11 @@
-//! Time as the rules see it: a number handed in by the caller, never read from a clock.
+//! Time in the domain logic: passed in by the caller, never read from a clock.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::{Add, Sub};
 
-/// Milliseconds. A point in time (since the Unix epoch in a running node, since 0 in a test) or a length of it.
+/// A duration or a point in time, in milliseconds. Points count from the Unix epoch in a running node and
+/// from 0 in tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Millis(pub u64);
@@ -15,7 +16,7 @@ impl Millis {
         Self(seconds * 1000)
     }
 
-    /// The length from `earlier` to `self`; zero when `earlier` is later.
+    /// Returns the time elapsed since `earlier`, saturating at zero.
     pub const fn since(self, earlier: Self) -> Self {
         Self(self.0.saturating_sub(earlier.0))
     }

@@ -1,6 +1,7 @@
-//! What a request's words may look like, and what an instance must satisfy to be registered.
+//! Validation of request parameters and instances.
 //!
-//! Nacos's limits and texts (2.2.4+), without its regular expressions: these run on every request.
+//! Limits and messages follow Nacos 2.2.4+, without its regular expressions, because these checks run on
+//! every request.
 
 use crate::instance::{BEAT_INTERVAL, BEAT_TIMEOUT, DELETE_TIMEOUT, Metadata, timing};
 use crate::instance::{KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT};
@@ -8,36 +9,37 @@ use crate::instance::{KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT};
 /// Longest metadata, keys and values together, in UTF-16 units.
 /// Source: Nacos `ParamCheckRule`, setting `nacos.naming.service.metadata.length`.
 pub const METADATA_LENGTH: usize = 1024;
-/// Longest list of cluster names, in UTF-16 units. Nacos has no such bound; a node keeps the text of every subscription.
+/// Maximum length of a cluster list in UTF-16 units. Nacos has no such limit, but a node stores the list for
+/// every subscription.
 pub const CLUSTERS_LENGTH: usize = 4_096;
 /// Maximum length of a stored application name or user agent.
 const MAX_LABEL_BYTES: usize = 256;
 /// Largest weight. Source: Nacos `Constants.MAX_WEIGHT_VALUE`.
 pub const MAX_WEIGHT: f64 = 10_000.0;
 
-/// A parameter that breaks a limit. Its text is Nacos's.
+/// An invalid parameter, with Nacos's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParamProblem {
-    /// longer than allowed, in UTF-16 units
+    /// Longer than allowed, in UTF-16 units.
     #[error("Param '{label}' is illegal, the param length should not exceed {max}.")]
     TooLong {
         /// Nacos's name of the parameter
         label: &'static str,
-        /// longest allowed
+        /// Longest allowed.
         max: usize,
     },
-    /// holds a character that is not allowed
+    /// Holds a character that is not allowed.
     #[error("Param '{label}' is illegal, illegal characters should not appear in the param.")]
     Characters {
         /// Nacos's name of the parameter
         label: &'static str,
     },
-    /// not a number from 0 to 65535
+    /// Not a number from 0 to 65535.
     #[error("Param 'port' is illegal, the value should be between 0 and 65535.")]
     Port,
 }
 
-/// How long a word may be and what it may hold. Source: Nacos `ParamCheckRule`.
+/// Maximum length and allowed characters of a parameter. Source: Nacos `ParamCheckRule`.
 struct Limit {
     label: &'static str,
     max: usize,
@@ -45,7 +47,7 @@ struct Limit {
 }
 
 impl Limit {
-    /// An empty word always passes: whether it is required is another question.
+    /// Empty text always passes; required parameters are checked elsewhere.
     fn check(&self, text: &str) -> Result<(), ParamProblem> {
         let &Self { label, max, allowed } = self;
         if longer_than(text, max) {
@@ -101,50 +103,50 @@ fn utf16_len(text: &str) -> usize {
     text.chars().map(char::len_utf16).sum()
 }
 
-/// A namespace id.
+/// Validates a namespace id.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if it is too long or has illegal characters.
 pub fn namespace(text: &str) -> Result<(), ParamProblem> {
     NAMESPACE.check(text)
 }
 
-/// The name a namespace is shown under.
+/// Validates the display name of a namespace.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if it is too long or has illegal characters.
 pub fn namespace_name(text: &str) -> Result<(), ParamProblem> {
     NAMESPACE_NAME.check(text)
 }
 
-/// A group.
+/// Validates a group name.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if it is too long or has illegal characters.
 pub fn group(text: &str) -> Result<(), ParamProblem> {
     GROUP.check(text)
 }
 
-/// An item of the config centre.
+/// Validates a data id.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if it is too long or has illegal characters.
 pub fn data_id(text: &str) -> Result<(), ParamProblem> {
     DATA_ID.check(text)
 }
 
-/// A bare service name.
+/// Validates a service name without its group.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if it is too long or has illegal characters.
 pub fn service(text: &str) -> Result<(), ParamProblem> {
     SERVICE.check(text)
 }
 
-/// A cluster name, or several separated by commas.
+/// Validates a comma-separated list of cluster names.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if the list or a name is too long, or a name has illegal characters.
 pub fn clusters(text: &str) -> Result<(), ParamProblem> {
     if longer_than(text, CLUSTERS_LENGTH) {
         return Err(ParamProblem::TooLong { label: "clusters", max: CLUSTERS_LENGTH });
@@ -152,10 +154,10 @@ pub fn clusters(text: &str) -> Result<(), ParamProblem> {
     text.split(',').try_for_each(|part| CLUSTER.check(part))
 }
 
-/// An address or host name.
+/// Validates an address or host name.
 ///
 /// # Errors
-/// [`ParamProblem`] in Nacos's words.
+/// Fails if it is too long or has illegal characters.
 pub fn ip(text: &str) -> Result<(), ParamProblem> {
     IP.check(text)
 }
@@ -207,16 +209,16 @@ pub fn truncate_label(text: &str) -> &str {
     &text[..text.floor_char_boundary(MAX_LABEL_BYTES)]
 }
 
-/// An instance that may not be registered. Its text is Nacos's.
+/// An invalid instance, with Nacos's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InstanceProblem {
-    /// a timeout shorter than the interval
+    /// A timeout shorter than the interval.
     #[error("Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete timeout'.")]
     Timing,
-    /// other than 0-9a-zA-Z-
+    /// Other than 0-9a-zA-Z-.
     #[error("Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {0})")]
     ClusterName(String),
-    /// outside 0 … 10000
+    /// Outside 0 … 10000.
     #[error("instance format invalid: The weights range from 0.0 to 10000.0")]
     Weight,
 }

@@ -1,15 +1,15 @@
-//! A timing wheel: many timers, constant work for each.
+//! A hashed timing wheel with constant cost per timer.
 //!
-//! Entries are never taken out; an owner that no longer wants a timer ignores it when it fires. A timer
-//! fires at or up to [`SLOT`] after its time, never before.
+//! Timers cannot be cancelled; the owner ignores obsolete ones when they fire. A timer fires up to
+//! [`SLOT_MS`] late, never early.
 
 use crate::time::Millis;
 
-/// How finely time is cut, in milliseconds.
+/// Timer resolution in milliseconds.
 pub const SLOT: u64 = 10;
-/// Slots in one turn: 4096 × 10 ms = 41 s. Later timers wait in their slot for their turn.
+/// Slots per rotation: 4096 × 10 ms = 41 s. Later timers stay in their slot for further rotations.
 const SLOTS: u64 = 4096;
-/// Numbers that have a bit for each slot.
+/// Size of the occupancy bitmap, with one bit per slot.
 const WORDS: usize = (SLOTS / 64) as usize;
 
 /// Timers carrying a `T` each.
@@ -17,12 +17,12 @@ const WORDS: usize = (SLOTS / 64) as usize;
 pub struct Wheel<T> {
     slots: Vec<Vec<(u64, T)>>,
     occupied: [u64; WORDS],
-    /// the next slot to fire
+    /// The next slot to fire.
     cursor: u64,
-    /// whether time has begun; before that the cursor follows the earliest timer
+    /// Whether `advance` has been called. Until then the cursor follows the earliest timer.
     advanced: bool,
     len: usize,
-    /// the next slot that has timers; every request to the rules asks for it
+    /// The next occupied slot, cached because every request reads it.
     next: Option<u64>,
 }
 
@@ -39,7 +39,7 @@ impl<T> Wheel<T> {
         self.len
     }
 
-    /// Whether none is waiting.
+    /// Returns whether no timer is pending.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -58,7 +58,7 @@ impl<T> Wheel<T> {
         self.next = self.next_slot();
     }
 
-    /// When [`Wheel::advance`] has something to do; may be early by whole turns for timers far ahead.
+    /// Returns when to call [`TimerWheel::advance`] next. May be early by whole rotations for distant timers.
     pub fn next_deadline(&self) -> Option<Millis> {
         self.next.map(|slot| Millis(slot * SLOT))
     }
@@ -67,7 +67,7 @@ impl<T> Wheel<T> {
         Some(self.cursor + self.next_occupied((self.cursor % SLOTS) as usize)?)
     }
 
-    /// Takes out every timer whose time has come, oldest slot first.
+    /// Fires all due timers, oldest slot first.
     pub fn advance(&mut self, now: Millis, mut fire: impl FnMut(T)) {
         let last = now.0 / SLOT;
         while let Some(slot) = self.next_slot().filter(|slot| *slot <= last) {
@@ -91,7 +91,7 @@ impl<T> Wheel<T> {
         due.into_iter().for_each(|(_, item)| fire(item));
     }
 
-    /// Distance from slot `from` to the next occupied one, within one turn.
+    /// Returns the distance from slot `from` to the next occupied one, within one rotation.
     fn next_occupied(&self, from: usize) -> Option<u64> {
         if self.len == 0 {
             return None;

@@ -1,5 +1,5 @@
-//! Whatever happens in whatever order: what readers see equals what was published, each client knows its own
-//! services, and a state rebuilt from the stored rows equals the one that wrote them.
+//! Property tests: after any sequence of operations, snapshots match the publications, the client index is
+//! consistent, and a state rebuilt from the stored rows equals the original.
 
 use muster_core::naming::{Beat, Effect, Naming, Options, ServiceSnapshot, Subscription};
 use muster_core::persist::{Change, Command, HealthFlip, MemoryRows, Rows};
@@ -51,7 +51,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What a service keeps: its metadata and its persistent instances.
+/// A service's metadata and persistent instances.
 type Durable = (Option<Arc<ServiceMetadata>>, Vec<Arc<Instance>>);
 
 #[derive(Default)]
@@ -126,7 +126,7 @@ impl Node {
                 } else {
                     address(port)
                 };
-                // A refusal is as good an answer as any: the state must be sound after it, too.
+                // The state must be consistent after a rejection too.
                 let _ = self.naming.register(now, &id, &key(service), instance(port, weight, true));
             }
             Op::Deregister { service, port } => self.naming.deregister(now, &address(port), &key(service)),
@@ -187,7 +187,7 @@ impl Node {
         self.settle();
     }
 
-    /// Addresses that readers see, against those that clients published.
+    /// Compares the listed addresses with the published ones.
     fn check(&self) {
         for service in 0..3 {
             let key = key(service);
@@ -229,7 +229,7 @@ impl Node {
         each.filter(|view| !view.client.is_ephemeral()).count()
     }
 
-    /// What persistent data looks like to readers.
+    /// Returns the persistent data as readers see it.
     fn durable_view(&self) -> BTreeMap<ServiceKey, Durable> {
         let view = |snapshot: &Arc<ServiceSnapshot>| {
             let kept = snapshot.instances.iter().filter(|i| !i.ephemeral).cloned().collect();
@@ -263,7 +263,7 @@ proptest! {
             again.naming.committed(again.now, Change { key, row: Some(row) });
         }
         again.settle();
-        // Metadata of a service that was cleaned up but not yet forgotten makes the service known again.
+        // Metadata that has not expired yet recreates a service that was removed.
         let (old, mut new) = (node.durable_view(), again.durable_view());
         new.retain(|key, (_, kept)| !kept.is_empty() || old.contains_key(key));
         prop_assert_eq!(old, new);

@@ -1,5 +1,4 @@
-//! The explanation of a list and the list itself are made by the same rules: for any service and any query they agree,
-//! and every step that is named is true.
+//! Property test: the explanation of a query agrees with its result.
 
 use muster_core::naming::{Protection, Query, ServiceSnapshot, Step};
 use muster_core::service::ServiceMetadata;

@@ -1,7 +1,6 @@
-//! The rules stay pure: what this crate may depend on is written down here, and nothing else gets in.
+//! Checks that this crate has no I/O: its dependencies and its use of `std` are restricted.
 
-/// Each with why a rule may need it: texts that are shared, digests as text, networks of addresses, ports as text, encoding of what is stored,
-/// error texts, log fields.
+/// For shared strings, hex digests, networks, port formatting, serialization, errors and logging.
 const ALLOWED: [&str; 8] = ["arcstr", "hex", "ipnet", "itoa", "serde", "serde_json", "thiserror", "tracing"];
 
 #[test]

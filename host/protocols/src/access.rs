@@ -1,4 +1,4 @@
-//! Who asks: what a request says of that, and what a client is told who may not. Who somebody is, is known to a [`Guard`].
+//! Credentials, denials and the [`Guard`] interface shared by HTTP and gRPC.
 
 use futures_util::future::{BoxFuture, ready};
 use muster_core::access::{Action, Anybody, Lockout, Login, LoginEnded, Place, Right, Thing, Who};
@@ -6,77 +6,78 @@ use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// What a request brings to show who sends it. Without `Debug`: none of it belongs into a log.
+/// The credentials of a request. Deliberately not `Debug`, to keep them out of logs.
 #[derive(Clone, Copy)]
 pub struct Credentials<'a> {
-    /// a token of a login, or the key of a machine
+    /// A login token or an API key.
     pub token: Option<&'a str>,
-    /// name and password
+    /// User name and password.
     pub login: Option<(&'a str, &'a str)>,
-    /// the signature of somebody who can read a file of this node's, and what it is of
+    /// A signature made with the node's CLI key, and the signed data.
     pub signature: Option<(&'a str, Signed<'a>)>,
-    /// the address that it comes from
+    /// The source address.
     pub from: IpAddr,
 }
 
 impl Credentials<'_> {
-    /// Whether it says nothing of who sends it.
+    /// Returns whether the request carries no credentials.
     pub const fn is_empty(&self) -> bool {
         self.token.is_none() && self.login.is_none() && self.signature.is_none()
     }
 }
 
-/// The scheme of `Authorization` for a request that is signed with a file of the node, as the command line does.
+/// The `Authorization` scheme of requests signed with the node's CLI key.
 pub const SIGNED: &str = "Muster ";
 
 /// Prefix of the token that a failed login receives while clients need not log in. Such a token grants nothing.
 pub const ANONYMOUS_TOKEN_PREFIX: &str = "anonymous-";
 
-/// A request as it is signed.
+/// The parts of a request that a signature covers.
 #[derive(Clone, Copy)]
 pub struct Signed<'a> {
-    /// its method
+    /// The HTTP method.
     pub method: &'a str,
-    /// path and query
+    /// Path and query.
     pub target: &'a str,
-    /// its body
+    /// The request body.
     pub body: &'a [u8],
 }
 
-/// Why somebody may not. Source of the texts: Nacos `AuthConfigs`, `NacosSignatureAlgorithm`, 2.5.1 and 3.1.
+/// Why a request is denied. Source of the messages: Nacos `AuthConfigs`, `NacosSignatureAlgorithm`, 2.5.1 and
+/// 3.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
-    /// he does not say who he is, or not the truth
+    /// The credentials are missing or wrong.
     #[error("user not found!")]
     Unknown,
-    /// that is no token
+    /// The token is malformed or unknown.
     #[error("token invalid!")]
     NoToken,
-    /// it is of another cluster, or was changed
+    /// The token or signature is from another cluster or was tampered with.
     #[error("Invalid signature")]
     Signature,
-    /// it has ended
+    /// The token has expired.
     #[error("token expired!")]
     Expired,
-    /// he has no right to it
+    /// The caller lacks the permission.
     #[error("authorization failed!")]
     Forbidden,
-    /// too many wrong passwords came from there, or for that user
+    /// Too many failed logins from this address or for this user.
     #[error("too many wrong passwords: try again in {} s", .0.as_secs().max(1))]
     Slowed(Duration),
-    /// more requests a second than one address may send
+    /// The address exceeded its rate limit, in requests per second.
     #[error("Tps Flow restricted: more than {0} requests a second from one address")]
     TooOften(NonZeroU32),
-    /// nobody administers the cluster yet, and this comes from elsewhere
+    /// The request is remote, and the cluster has no administrator yet.
     #[error(
-        "nobody administers this cluster yet: create the first administrator with `muster access first` on the machine of a \
-         member, then log in with `muster login`"
+        "this cluster has no administrator yet: run `muster access bootstrap` on a member's machine, \
+         then log in with `muster login`"
     )]
     NobodyYet,
 }
 
 impl Denied {
-    /// How long to wait before the same may be asked again; none where waiting helps nobody.
+    /// Returns the time after which a retry may succeed, or `None` if waiting does not help.
     pub(crate) fn passes_in(self) -> Option<Duration> {
         match self {
             Self::Slowed(wait) => Some(wait),
@@ -85,7 +86,7 @@ impl Denied {
         }
     }
 
-    /// As servers of 3.x word it.
+    /// Returns the message as Nacos 3.x words it.
     pub fn worded_by_3(self) -> String {
         match self {
             Self::Unknown => {
@@ -98,15 +99,15 @@ impl Denied {
     }
 }
 
-/// Knows who may do what.
+/// Authenticates requests.
 pub trait Guard: Send + Sync {
-    /// What everybody may, who comes from there.
+    /// Returns what anonymous local or remote callers may do.
     fn anybody(&self, is_local: bool) -> Anybody;
 
-    /// Who that is, where it can be told at once; none where a password has to be verified.
+    /// Authenticates without waiting. Returns `None` if a password must be verified.
     fn know(&self, credentials: &Credentials<'_>) -> Option<Result<Who, Denied>>;
 
-    /// The same, however long it takes.
+    /// Authenticates, verifying a password if necessary.
     fn verify<'a>(&'a self, credentials: Credentials<'a>) -> BoxFuture<'a, Result<Who, Denied>>;
 
     /// Verifies a password in the background, for a request that does not wait for the result.
@@ -127,7 +128,7 @@ pub trait Guard: Send + Sync {
     /// Records a client that would be refused if clients had to log in.
     fn report_lockout(&self, _address: IpAddr, _agent: &str, _reason: &Lockout) {}
 
-    /// Why somebody may not who does not say who he is.
+    /// Returns the reason for denying an anonymous caller.
     fn why_not(&self, right: Right) -> Denied;
 }
 
@@ -144,7 +145,7 @@ pub(crate) fn known(
     preview: impl FnOnce(Option<Lockout>),
 ) -> Option<Result<Who, Denied>> {
     let (everywhere, here) = (guard.anybody(false), guard.anybody(true));
-    // Where somebody calls from is looked at where it matters.
+    // Evaluate `is_local` only if it affects the result.
     let is_here = !everywhere.has(right) && here.has(right) && is_local();
     let anybody = if is_here { here } else { everywhere };
     if anybody.has(right) {
@@ -213,7 +214,7 @@ fn allowed(who: Result<Who, Denied>, right: Right) -> Result<Who, Denied> {
     who.and_then(|who| if who.has(right) { Ok(who) } else { Err(Denied::Forbidden) })
 }
 
-/// Lets everybody do everything, for tests and for what serves no strangers.
+/// Allows every request. For tests and trusted endpoints.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Everybody;
 

@@ -1,18 +1,18 @@
-//! JSON around a long value that is encoded once, and shared by all who are sent it.
+//! Splices a large, pre-encoded JSON value into a response without copying it.
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::ser::Error as _;
 
-/// `frame` as JSON, with `value`, which is JSON, in the place of the empty text of its first `field`: what goes before the value,
-/// the value, and what goes behind it.
+/// Serializes `frame` with the JSON `value` in place of the first `field` that is an empty string. Returns
+/// the prefix, the value and the suffix.
 ///
 /// # Errors
-/// `frame` cannot be encoded, or has no such field.
+/// Fails if `frame` cannot be serialized or has no such field.
 pub(crate) fn around(frame: &impl Serialize, field: &str, value: Bytes) -> serde_json::Result<[Bytes; 3]> {
-    // No text can have this in it: there its quotes would be escaped.
+    // This cannot match inside a string, where the quotes would be escaped.
     let (json, blank) = (serde_json::to_string(frame)?, format!(r#""{field}":"""#));
-    let at = json.find(&blank).ok_or_else(|| serde_json::Error::custom(format!("there is no {blank}")))?;
+    let at = json.find(&blank).ok_or_else(|| serde_json::Error::custom(format!("placeholder {blank} not found")))?;
     let (json, end) = (Bytes::from(json), at + blank.len());
     Ok([json.slice(..end - 2), value, json.slice(end..)])
 }

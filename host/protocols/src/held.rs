@@ -1,10 +1,9 @@
-//! Bytes of requests, counted while they arrive and until they are answered, so that what all clients together make the node hold
-//! has a limit.
+//! Limits the total memory of requests, from their arrival until their response.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many bytes of requests the node holds, and may hold.
+/// The current and maximum number of buffered request bytes.
 #[derive(Debug)]
 pub(crate) struct Held {
     bytes: AtomicUsize,
@@ -20,13 +19,13 @@ impl Held {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether so many more would fit now.
+    /// Returns whether `bytes` more would fit now.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         self.bytes().saturating_add(bytes) <= self.most
     }
 }
 
-/// What one request, or the message a stream is receiving, adds to it. Given back when the last clone goes.
+/// The bytes reserved by one request or stream message. Released when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Share(Arc<Taken>);
 
@@ -41,14 +40,14 @@ impl Share {
         Self(Arc::new(Taken { of: held.clone(), bytes: AtomicUsize::new(0) }))
     }
 
-    /// False where that is more than may be held; it counts all the same.
+    /// Reserves `bytes`. Returns `false` if that exceeds the limit; they are counted either way.
     pub(crate) fn take(&self, bytes: usize) -> bool {
         let Taken { of, bytes: taken } = &*self.0;
         taken.fetch_add(bytes, Ordering::Relaxed);
         of.bytes.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes) <= of.most
     }
 
-    /// Gives back what was taken so far: a stream has handed its message on.
+    /// Releases all reserved bytes, after a stream message has been handled.
     pub(crate) fn give_back(&self) {
         let bytes = self.0.bytes.swap(0, Ordering::Relaxed);
         self.0.of.bytes.fetch_sub(bytes, Ordering::Relaxed);

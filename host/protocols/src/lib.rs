@@ -1,5 +1,6 @@
-//! HTTP and gRPC as Nacos's clients speak them: routes, forms, envelopes, framing, streams, TLS. What is asked for and what it
-//! means is known to whoever declares a route or a request here; this crate knows no service and no configuration.
+//! The HTTP and gRPC protocols of Nacos clients: routing, forms, envelopes, framing, streams and TLS.
+//!
+//! This crate knows nothing about services or configurations. Other crates register the handlers.
 
 pub mod access;
 mod around;

@@ -1,4 +1,4 @@
-//! How often one address may ask: an operator's limits for all requests and for single APIs.
+//! Per-address rate limits, for all requests and for individual APIs.
 
 use crate::access::Denied;
 use quick_cache::sync::Cache;
@@ -9,17 +9,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 
-/// Addresses that are remembered, for each limit.
+/// Maximum number of tracked addresses per limit.
 const MOST: usize = 65_536;
-/// What may come at once after a silence, in nanoseconds of the limit.
+/// Burst allowance: one second's worth of requests.
 const BURST: u64 = 1_000_000_000;
 
-/// One limit, by address.
+/// A per-address rate limiter (generic cell rate algorithm).
 pub struct Pace {
-    /// requests a second
     most: NonZeroU32,
     began: Instant,
-    /// until when the limit is used up by what was asked, in nanoseconds from `began`
+    /// Theoretical arrival time of each address, in nanoseconds since `epoch`.
     used: Cache<IpAddr, Arc<AtomicU64>>,
 }
 
@@ -28,10 +27,7 @@ impl Pace {
         Self { most, began: Instant::now(), used: Cache::new(MOST) }
     }
 
-    /// One more request.
-    ///
-    /// # Errors
-    /// [`Denied::TooOften`], which does not count.
+    /// Admits one request. Rejected requests do not count.
     pub(crate) fn take(&self, from: IpAddr, now: Instant) -> Result<(), Denied> {
         let now = u64::try_from(now.saturating_duration_since(self.began).as_nanos()).unwrap_or(u64::MAX);
         let each = BURST / u64::from(self.most.get());
@@ -45,7 +41,8 @@ impl Pace {
     }
 }
 
-/// Where one comes from who may have a whole network of addresses.
+/// Returns the key under which an address is limited: the /64 network for IPv6, since one client may own all
+/// of it.
 pub fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6((u128::from(address) >> 64 << 64).into()),
@@ -53,32 +50,29 @@ pub fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// All limits of a node, for HTTP and gRPC together. Clones share what was asked.
+/// All rate limits of a node, for HTTP and gRPC together. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Paces {
-    /// that of all requests
+    /// The limit on all requests.
     all: Option<Arc<Pace>>,
-    /// those of single APIs: `METHOD /path`, `/path` for all its methods, or the type of a gRPC request
+    /// Limits by API: `METHOD /path`, `/path` for all its methods, or a gRPC request type.
     apis: BTreeMap<String, Arc<Pace>>,
 }
 
 impl Paces {
-    /// Requests a second from one address: of all kinds, and of single APIs.
+    /// Creates the overall and per-API limits, in requests per second and address.
     pub fn new(all: Option<NonZeroU32>, apis: &BTreeMap<String, NonZeroU32>) -> Self {
         let pace = |most: NonZeroU32| Arc::new(Pace::new(most));
         Self { all: all.map(pace), apis: apis.iter().map(|(api, most)| (api.clone(), pace(*most))).collect() }
     }
 
-    /// The limits that hold for what has one of these names.
+    /// Returns the limiters that apply to an API with any of these names.
     pub(crate) fn of(&self, names: &[&str]) -> Box<[Arc<Pace>]> {
         self.all.iter().chain(names.iter().filter_map(|name| self.apis.get(*name))).cloned().collect()
     }
 }
 
-/// One more request to what has these limits.
-///
-/// # Errors
-/// [`Denied::TooOften`]
+/// Admits one request if all the limiters allow it.
 pub(crate) fn take(paces: &[Arc<Pace>], from: impl FnOnce() -> IpAddr) -> Result<(), Denied> {
     if paces.is_empty() {
         return Ok(());

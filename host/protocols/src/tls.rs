@@ -1,4 +1,5 @@
-//! TLS of a port: the files, and how a transport that has just been accepted is opened.
+//! Server-side TLS: loads certificates and performs the handshake on accepted connections.
+//!
 //! Source: Nacos `RpcServerTlsConfig`, `OptionalTlsProtocolNegotiator`.
 
 use arc_swap::ArcSwapOption;
@@ -17,103 +18,103 @@ use tokio_rustls::server::TlsStream;
 /// Content type of a TLS handshake record, the first byte of a client hello. An HTTP/2 preface starts with a `P`.
 const HANDSHAKE: u8 = 0x16;
 
-/// The files of one port, and whom it lets in.
+/// TLS configuration of one port.
 #[derive(Clone, Debug)]
 pub struct Files {
-    /// the section of the settings that names them, for messages
+    /// The settings section, for error messages.
     pub section: &'static str,
-    /// the server's certificate, and those of its issuers after it
+    /// The certificate chain, starting with the server's certificate.
     pub certificate: Option<PathBuf>,
-    /// the key of it
+    /// The private key.
     pub key: Option<PathBuf>,
-    /// who issues the certificates of clients; none where they need none
+    /// The CA for client certificates, if they are required.
     pub client_ca: Option<PathBuf>,
-    /// whether clients need a certificate
+    /// Whether clients must present a certificate.
     pub mutual: bool,
-    /// whether clients without TLS are let in
+    /// Whether plaintext connections are also accepted.
     pub plaintext: bool,
-    /// what is spoken
+    /// Supported TLS versions.
     pub versions: &'static [&'static SupportedProtocolVersion],
-    /// protocols above it, the preferred one first
+    /// ALPN protocols, in order of preference.
     pub protocols: &'static [&'static str],
 }
 
-/// Why the files of a port cannot be used.
+/// Error from loading a TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A setting that TLS needs is missing.
     #[error("{0}.{1} is required when {0}.enabled is true")]
     Missing(&'static str, &'static str),
-    /// Certificates are asked for, but plaintext is let in.
-    #[error("{0}.mutual needs {0}.plaintext = false: whoever has no certificate would come without TLS")]
+    /// Client certificates are required, but plaintext is allowed.
+    #[error("{0}.mutual needs {0}.plaintext = false: otherwise clients without a certificate could connect in plaintext")]
     WayAround(&'static str),
     /// A file cannot be read.
     #[error("{key}: cannot read {}: {source}", path.display())]
     Unreadable {
-        /// the setting
+        /// The setting.
         key: String,
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// It holds no certificate.
+    /// The file contains no certificate.
     #[error(
-        "{key}: {} holds no certificate; it must be a PEM file with BEGIN CERTIFICATE{}", path.display(),
-        if key.ends_with(".certificate") { ", the server's own first and those of its issuers after it" } else { "" }
+        "{key}: {} contains no certificate; it must be a PEM file with BEGIN CERTIFICATE{}", path.display(),
+        if key.ends_with(".certificate") { ", with the server's certificate first, followed by its issuers" } else { "" }
     )]
     NoCertificate {
-        /// the setting
+        /// The setting.
         key: String,
-        /// the file
+        /// The file.
         path: PathBuf,
     },
-    /// It holds a certificate that cannot be read.
+    /// The file contains an invalid certificate.
     #[error("{key}: a certificate in {} cannot be used: {why}", path.display())]
     BadCertificate {
-        /// the setting
+        /// The setting.
         key: String,
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         why: String,
     },
     /// The key needs a passphrase.
     #[error(
-        "{key}: the key in {path} is encrypted; take the passphrase off with \
-         openssl pkey -in {path} -out FILE, and let nobody but the node read FILE", path = path.display()
+        "{key}: the key in {path} is encrypted; remove the passphrase with openssl pkey -in {path} \
+         -out FILE, and make FILE readable only by the node", path = path.display()
     )]
     EncryptedKey {
-        /// the setting
+        /// The setting.
         key: String,
-        /// the file
+        /// The file.
         path: PathBuf,
     },
-    /// It holds no key.
-    #[error("{key}: {} holds no private key; it must be a PEM file with BEGIN PRIVATE KEY", path.display())]
+    /// The file contains no private key.
+    #[error("{key}: {} contains no private key; it must be a PEM file with BEGIN PRIVATE KEY", path.display())]
     NoKey {
-        /// the setting
+        /// The setting.
         key: String,
-        /// the file
+        /// The file.
         path: PathBuf,
     },
-    /// Certificate and key do not fit together, or are of a kind that is not supported.
-    #[error("{section}: the key in {} does not serve the certificate in {}: {source}", key.display(), certificate.display())]
+    /// The certificate and key do not match, or their type is unsupported.
+    #[error("{section}: the key in {} cannot be used with the certificate in {}: {source}", key.display(), certificate.display())]
     Pair {
-        /// the section of the settings
+        /// The settings section.
         section: &'static str,
-        /// file of the key
+        /// The key file.
         key: PathBuf,
-        /// file of the certificate
+        /// The certificate file.
         certificate: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: Box<rustls::Error>,
     },
 }
 
-/// How transports are encrypted.
+/// The loaded TLS configuration of a port.
 #[derive(Clone)]
 pub struct Tls {
     acceptor: TlsAcceptor,
@@ -122,15 +123,15 @@ pub struct Tls {
 
 impl std::fmt::Debug for Tls {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Tls").field("plaintext", &self.plaintext).finish_non_exhaustive()
+        f.debug_struct("TlsTerminator").field("plaintext", &self.plaintext).finish_non_exhaustive()
     }
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the certificates and the key.
     ///
     /// # Errors
-    /// [`TlsError`], which names the file and what it should hold.
+    /// Returns a [`TlsError`] that names the file and its expected content.
     pub fn load(files: &Files) -> Result<Self, TlsError> {
         let section = files.section;
         let named = |name: &str| format!("{section}.{name}");
@@ -166,10 +167,7 @@ impl Tls {
         Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), plaintext: files.plaintext })
     }
 
-    /// Shakes hands with a client, or lets its plaintext through where that is allowed.
-    ///
-    /// # Errors
-    /// A client that is not to be served.
+    /// Performs the TLS handshake, or passes plaintext through if that is allowed.
     pub(crate) async fn open(&self, stream: TcpStream) -> io::Result<Opened> {
         if self.plaintext && !begins_handshake(&stream).await? {
             return Ok(Opened::Plain(stream));
@@ -178,17 +176,17 @@ impl Tls {
     }
 }
 
-/// The TLS in force. What replaces it counts for whoever connects from then on.
+/// A replaceable TLS configuration. A replacement applies to new connections.
 #[derive(Clone, Debug)]
 pub struct CurrentTls(Arc<ArcSwapOption<Tls>>);
 
 impl CurrentTls {
-    /// Begins with `tls`; none is plaintext.
+    /// Starts with `tls`. `None` means plaintext.
     pub fn new(tls: Option<Tls>) -> Self {
         Self(Arc::new(ArcSwapOption::from_pointee(tls)))
     }
 
-    /// Puts `tls` in its place.
+    /// Replaces the configuration.
     pub fn replace(&self, tls: Option<Tls>) {
         self.0.store(tls.map(Arc::new));
     }
@@ -198,7 +196,7 @@ impl CurrentTls {
     }
 }
 
-/// A transport that is ready for HTTP/2.
+/// An accepted connection after the optional TLS handshake.
 pub(crate) enum Opened {
     Plain(TcpStream),
     Encrypted(Box<TlsStream<TcpStream>>),

@@ -1,4 +1,4 @@
-//! Writes the file that a later release must still be able to open: see `tests/fixtures/README.md`.
+//! Writes the fixtures that later releases must be able to open; see `tests/fixtures/README.md`.
 //!
 //! `cargo run -p muster-raft --example fixture -- DIRECTORY`
 
@@ -14,20 +14,20 @@ use support::{Node, one_of_each, options, register};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let directory = PathBuf::from(std::env::args().nth(1).context("which directory?")?);
+    let directory = PathBuf::from(std::env::args().nth(1).context("missing DIRECTORY argument")?);
     std::fs::create_dir_all(&directory)?;
     let path = directory.join("muster.redb");
-    anyhow::ensure!(!path.exists(), "{} is there already, and fixtures do not change", path.display());
+    anyhow::ensure!(!path.exists(), "{} already exists; fixtures must not change", path.display());
     let mut node = Node::open(RaftOptions { snapshot_after: 1_000, ..options(&path) }).await;
     for command in one_of_each() {
         node.store.propose(command).await?;
     }
     node.store.snapshot_now().await?;
-    // after the snapshot, so that rows, snapshot and log all have something to say
+    // Written after the snapshot, so that rows, snapshot and log are all exercised.
     node.store.propose(register("after-the-snapshot", "2001:db8::1", 5432)).await?;
     let rows: Vec<_> = node.rows().clone().into_iter().collect();
     std::fs::write(directory.join("rows.json"), serde_json::to_string_pretty(&rows)? + "\n")?;
-    // What a kill would leave: the last entries are in the log, but not yet in the rows.
+    // The state after a kill: the last entries are in the log but not applied.
     std::fs::copy(&path, directory.join("killed.redb"))?;
     let moment = node.store.hold(1_700_000_000_000).await?;
     let mut backup = Writer::new(File::create(directory.join("backup.jsonl"))?, moment.head())?;

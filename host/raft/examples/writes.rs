@@ -1,7 +1,8 @@
-//! How many durable writes a second, for one writer and for many: `cargo run --release -p muster-raft
-//! --example writes -- [DIRECTORY]`. Compare with the fsyncs a second of the same disk, which it prints first.
-#![allow(clippy::print_stdout, reason = "its output is its purpose")]
-#![allow(clippy::disallowed_methods, reason = "it measures time, with tasks of its own")]
+//! Measures durable writes per second, next to the disk's fsync rate.
+//!
+//! `cargo run --release -p muster-raft --example writes -- [DIRECTORY]`
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
+#![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock and spawns tasks")]
 
 #[path = "../tests/support/mod.rs"]
 mod support;
@@ -63,7 +64,7 @@ async fn one(store: Store, writer: u16, start: Instant) -> anyhow::Result<(u32, 
     Ok((count, slowest))
 }
 
-/// Fills a store, kills it as far as the file is concerned, and opens it again.
+/// Measures the time to open a full store after a clean shutdown and after a kill.
 async fn open(directory: &Path, instances: u32) -> anyhow::Result<()> {
     let path = directory.join("open.redb");
     let (sender, mut committed) = mpsc::channel(1_024);

@@ -1,4 +1,4 @@
-//! Why a store cannot be opened, why a write was not taken, and why a node is finished.
+//! Error types of the store.
 
 use crate::schema::tables::FORMAT;
 use muster_core::persist::Reply;
@@ -9,24 +9,24 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Why the store could not be opened. Each names the file and what can be done.
+/// Why the store could not be opened. Each message names the file and the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process has it, or this one has it open already.
+    /// The file is locked by this or another process.
     #[error(
         "{path} is in use by another process: stop the other node first, or give this one its own data \
          directory"
     )]
     InUse {
-        /// the file
+        /// The data file.
         path: PathBuf,
     },
-    /// It is not a file of ours, or it was damaged.
-    #[error("{path} is damaged or no Muster file ({reason}). {}", remedy(path))]
+    /// The file is corrupt or not a Muster data file.
+    #[error("{path} is damaged or not a Muster data file ({reason}). {}", remedy(path))]
     Corrupt {
-        /// the file
+        /// The data file.
         path: PathBuf,
-        /// what was found
+        /// The finding.
         reason: String,
     },
     /// A newer release wrote it.
@@ -35,24 +35,24 @@ pub enum OpenError {
          wrote it, or `muster restore` the backup made before the upgrade"
     )]
     Newer {
-        /// the file
+        /// The data file.
         path: PathBuf,
-        /// its format
+        /// Its format.
         found: u32,
-        /// the newest format this version reads
+        /// The newest format this version reads.
         supported: u32,
     },
-    /// It is the file of a node with another id.
+    /// The file belongs to a node with another id.
     #[error(
         "{path} belongs to node {found}, this is node {wanted}: give the node its own data directory, or \
          correct its id"
     )]
     OtherNode {
-        /// the file
+        /// The data file.
         path: PathBuf,
-        /// whose it is
+        /// Id in the file.
         found: u64,
-        /// who we are
+        /// Id of this node.
         wanted: u64,
     },
     /// It was deleted or replaced while it was open.
@@ -61,7 +61,7 @@ pub enum OpenError {
          node again: it gets everything from the other members if they have a quorum; otherwise restore a backup"
     )]
     Gone {
-        /// the file
+        /// The data file.
         path: PathBuf,
     },
     /// Something in it cannot be decoded.
@@ -70,48 +70,46 @@ pub enum OpenError {
          `muster restore` a backup"
     )]
     Undecodable {
-        /// which file, which row, why
+        /// File, row and cause.
         message: String,
     },
-    /// The operating system refused.
-    #[error("{path}: {source}: check that the directory exists, is writable and has room")]
+    /// An I/O error occurred.
+    #[error("{path}: {source}: check that the directory exists, is writable and has free space")]
     Io {
-        /// the file
+        /// The data file.
         path: PathBuf,
-        /// its answer
+        /// The cause.
         source: io::Error,
     },
     /// The storage failed while it was read or prepared.
     #[error("{message}")]
     Storage {
-        /// which file, why
+        /// File and cause.
         message: String,
     },
     /// Raft did not start.
     #[error("raft did not start on {path}: {reason}")]
     Raft {
-        /// the file
+        /// The data file.
         path: PathBuf,
-        /// what it said
+        /// The cause.
         reason: String,
     },
     /// The only voter did not become leader in time.
     #[error("{path}: this node is the only voter and did not become leader within {waited:?}")]
     NoLeader {
-        /// the file
+        /// The data file.
         path: PathBuf,
-        /// how long we waited
+        /// Time waited.
         waited: Duration,
     },
 }
 
-/// Why a proposed command was not, or perhaps not, carried out.
-///
-/// Where another node leads, its answer is passed on as it is.
+/// Error proposing a command. Errors of a remote leader are passed on unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProposeError {
-    /// Nobody leads, or who does cannot be reached. Nothing was written.
+    /// There is no reachable leader. Nothing was written.
     #[error(
         "The Raft Group [naming_persistent_service_v2] did not find the Leader node: no majority of the members can \
          be reached"
@@ -124,44 +122,44 @@ pub enum ProposeError {
     /// written.
     #[error("the command cannot be stored: {reason}")]
     Unstorable {
-        /// which, as far as is known
+        /// The cause.
         reason: String,
     },
-    /// The command is in the log, but cannot be applied: it changed nothing, and an operator was alerted.
+    /// The command was committed but cannot be applied. It changed nothing, and an error was logged.
     #[error(
         "the command is committed as entry {index} and cannot be applied, so it is in quarantine: {reason}"
     )]
     Quarantined {
-        /// of its entry in the log
+        /// Log index.
         index: u64,
-        /// why
+        /// The cause.
         reason: String,
     },
-    /// There is no room for it on the disks that it would have to be on. Nothing was written.
+    /// Disk space is insufficient. Nothing was written.
     #[error("no room for more durable data: {reason}")]
     Full {
-        /// on which
+        /// The affected disks.
         reason: String,
     },
-    /// The other members do not take this one for a member. Nothing was written.
+    /// This member is rejected by its peers or disabled. Nothing was written.
     #[error("this node takes no part in its group: {reason}")]
     Refused {
-        /// why
+        /// The cause.
         reason: String,
     },
     /// The storage failed. Whether the command was written is not known.
     #[error("storage failed: {reason}")]
     Storage {
-        /// what it said
+        /// The cause.
         reason: String,
     },
     /// The leader was lost while it wrote. Whether the command was written is not known.
-    #[error("the leader of the group was lost while it wrote: whether this was written is not known")]
+    #[error("the leader was lost during the write; its outcome is unknown")]
     Lost,
     /// The deadline passed. Whether the command was written, or still will be, is not known.
     #[error("not committed within {after:?}")]
     Timeout {
-        /// the deadline
+        /// The deadline.
         after: Duration,
     },
     /// The command was refused with a reply that its caller does not expect. Never sent between members.
@@ -175,124 +173,124 @@ pub enum ProposeError {
 }
 
 impl ProposeError {
-    /// Whether its text is for operators, and says nothing to a client.
+    /// Returns whether the message is meant for operators rather than clients.
     pub const fn is_internal(&self) -> bool {
         matches!(self, Self::Storage { .. } | Self::Quarantined { .. })
     }
 }
 
-/// Why the members of the group were not changed.
+/// Error changing the membership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembersError {
-    /// This node does not lead.
-    #[error("this node does not lead the group; {}", match leader {
-        Some(leader) => format!("node {leader} does"),
-        None => "nobody is known to".to_owned(),
+    /// This node is not the leader.
+    #[error("this node is not the leader; {}", match leader {
+        Some(leader) => format!("the leader is node {leader}"),
+        None => "no leader is known".to_owned(),
     })]
     NotLeader {
-        /// who does, as far as is known
+        /// The leader, if known.
         leader: Option<u64>,
     },
     /// There is no such node.
     #[error("node {id} is not in the group")]
     Unknown {
-        /// which
+        /// Node id.
         id: u64,
     },
-    /// The group could write nothing afterwards.
+    /// The removal would leave no quorum.
     #[error(
-        "without node {id} the group has {left} voters, of which {answering} answer: no majority, so that nothing durable \
-         could be written any more. Bring the others back first"
+        "removing node {id} would leave {left} voters with only {answering} reachable: no quorum, so \
+         durable writes would fail. Bring the other members back first"
     )]
     NoMajority {
-        /// who was to go
+        /// The node to remove.
         id: u64,
-        /// voters that would be left
+        /// Number of remaining voters.
         left: usize,
-        /// how many of them answer now
+        /// How many of them are reachable.
         answering: usize,
     },
     /// This node has rows already, or belongs to a group.
     #[error("this node belongs to group {group} already")]
     Founded {
-        /// to which
+        /// Group id.
         group: String,
     },
     /// The node is a learner, and has not received all data yet.
     #[error("node {id} has not received all data of the group yet")]
     CatchingUp {
-        /// which
+        /// Node id.
         id: u64,
     },
-    /// It was not committed in time; it may still be.
-    #[error("not committed within {after:?}: a majority of the voters has to be reachable")]
+    /// It was not committed in time, but may still be.
+    #[error("not committed within {after:?}: a quorum of the voters must be reachable")]
     Timeout {
-        /// the deadline
+        /// The deadline.
         after: Duration,
     },
-    /// Raft refuses, or has failed.
+    /// Raft rejected the change or has failed.
     #[error("{reason}")]
     Refused {
-        /// what it said
+        /// The cause.
         reason: String,
     },
 }
 
-/// Why a call of another node is not answered.
+/// Error serving a peer's request.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// It cannot be read.
-    #[error("a call that cannot be read: {0}")]
+    /// The request cannot be decoded.
+    #[error("cannot decode the request: {0}")]
     Unreadable(serde_json::Error),
-    /// The answer cannot be written.
-    #[error("an answer that cannot be written: {0}")]
+    /// The response cannot be encoded.
+    #[error("cannot encode the response: {0}")]
     Unwritable(serde_json::Error),
-    /// The group could not be noted.
+    /// The group id could not be stored.
     #[error("{message}")]
     Storage {
-        /// which file, why
+        /// File and cause.
         message: String,
     },
 }
 
-/// The store has failed for good: nothing can be written any more, and the node should stop.
+/// A permanent failure of the store. The node should stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the store has failed and takes no more writes: {reason}")]
 pub struct Failure {
-    /// what happened first
+    /// The first failure.
     pub reason: String,
 }
 
-/// What went wrong at the end. Nothing acknowledged is lost by it.
+/// Error during shutdown. No acknowledged write is lost.
 #[derive(Debug, thiserror::Error)]
 pub enum ShutdownError {
     /// Waiting writes were not finished in time.
     #[error("writes were still waiting after {after:?}")]
     Timeout {
-        /// how long we waited
+        /// Time waited.
         after: Duration,
     },
     /// The file was not closed properly; the next start repairs it.
     #[error("{message}")]
     Storage {
-        /// which file, why
+        /// File and cause.
         message: String,
     },
 }
 
-/// Why a snapshot was not made.
+/// Why a snapshot was not created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The store has failed or was shut down.
     #[error("{reason}")]
     Stopped {
-        /// what it said
+        /// The cause.
         reason: String,
     },
     /// It was not finished in time; it may still be.
     #[error("no snapshot within {after:?}")]
     Timeout {
-        /// the deadline
+        /// The deadline.
         after: Duration,
     },
 }
@@ -338,8 +336,7 @@ pub(crate) const fn restore_advice() -> &'static str {
     "restore a backup into a new data directory: `muster restore BACKUP --data-dir DIR`"
 }
 
-/// What `check` finds in the file at `path`. It does so without a panic; should it ever not, then the file is damaged all the
-/// same.
+/// Runs `check`, reporting a panic as corruption of the file at `path`.
 pub(crate) fn guarded<T>(path: &Path, check: impl FnOnce() -> Result<T, OpenError>) -> Result<T, OpenError> {
     catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|broke| {
         Err(OpenError::Corrupt { path: path.to_owned(), reason: said(broke.as_ref()) })
@@ -349,5 +346,5 @@ pub(crate) fn guarded<T>(path: &Path, check: impl FnOnce() -> Result<T, OpenErro
 fn said(broke: &(dyn Any + Send)) -> String {
     let text = broke.downcast_ref::<&str>().copied().map(str::to_owned);
     text.or_else(|| broke.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "the storage broke on it".into())
+        .unwrap_or_else(|| "the storage engine panicked".into())
 }

@@ -1,87 +1,74 @@
 //! Durable, replicated rows: openraft over redb.
 //!
-//! A [`Store`] holds the rows of `muster_core::persist` in one file and changes them by one way only: a
-//! [`Command`](muster_core::persist::Command) is proposed, committed to the Raft log, and applied. What a
-//! command does to the rows is decided by [`muster_core::persist::apply`]; what happens afterwards, by whoever
-//! reads the channel of [`Committed`] changes. This crate owns the file, the log, and their durability.
+//! A [`Store`] holds the rows of `muster_core::persist` in one file. They change only when a
+//! [`Command`](muster_core::persist::Command) is proposed, committed and applied by
+//! [`muster_core::persist::apply`]. The rest of the node follows a channel of [`Committed`] changes.
 //!
-//! # One write, step by step
+//! # Write path
 //!
-//! 1. [`Store::propose`] encodes the command, makes sure that it can be read back, and queues it.
-//! 2. The proposer takes all that wait (up to 512) as one log entry. openraft 0.9 does one append per write
-//!    and waits for it, so this is where writes come to share an fsync (group commit).
-//! 3. The entry is appended to the log: one transaction, **durable** (fsync). With one voter this commits it.
-//! 4. The entry is applied: rows and the id of the last applied entry change together, in memory. What many entries have
-//!    changed is written in one transaction (`late`), **not durable** by itself (no fsync).
-//! 5. The changes are sent to the channel, in log order, waiting for room; then the proposers are answered.
+//! 1. [`Store::propose`] encodes the command, checks that it decodes, and queues it.
+//! 2. The proposer puts up to 512 queued commands into one log entry, so that they share an fsync (group
+//!    commit). openraft 0.9 would otherwise append and wait once per write.
+//! 3. The entry is appended in one transaction with an fsync. With one voter, this commits it.
+//! 4. The entry is applied to a write-back cache, which later flushes rows and the last applied id together,
+//!    without an fsync.
+//! 5. The changes are sent to the channel in log order, with backpressure. Then the proposers get their
+//!    results.
 //!
-//! # What is durable when, and why that is enough
+//! # Durability
 //!
-//! | what | commit | why |
-//! |---|---|---|
-//! | vote | fsync, before openraft goes on | a vote that is forgotten may be given twice |
-//! | log append, truncation | fsync, before openraft goes on | an acknowledged write lives here |
-//! | rows + last applied | none | repeated from the log |
-//! | committed index | with the next append | only saves a restarted member some waiting |
-//! | purge of the log | none | never goes beyond the rows; installing a snapshot purges in its own transaction |
-//! | a snapshot, a file of its own | fsync, before it is made current | worth nothing until then |
-//! | snapshot made current, snapshot installed | fsync | what was covered may be purged now |
+//! - Votes, appends and truncations are synced before openraft continues.
+//! - Rows and the last applied id are not synced; they are replayed from the log.
+//! - The commit index is written with the next append; it only shortens recovery.
+//! - Purges are not synced and never pass the rows. Installing a snapshot purges in the same transaction.
+//! - A snapshot file is synced before it becomes current, and that change is synced too.
 //!
-//! All but the snapshot is in one redb file, whose transactions are strictly one after the other, and a crash leaves the
-//! file as it was after *some* transaction, never earlier than the last one with an fsync. So whatever is
-//! missing after a crash is missing from the end: rows that lack the newest entries come with a last applied
-//! id that lacks them too, and the log, written with an fsync before the rows were, still has them. Opening
-//! applies them again before it answers. `tests/kill.rs` kills a writing process a few hundred times to see.
+//! Everything but snapshots is in one redb file with serial transactions. A crash leaves the state after some
+//! transaction no earlier than the last synced one, so only a suffix can be missing, and the log still has
+//! it. `tests/kill.rs` verifies this by killing a writer a few hundred times.
 //!
-//! # Failing
+//! # Failures
 //!
-//! openraft ends at the first error of the storage, and so does redb. The file is then opened again, as after a crash,
-//! and Raft started anew on it, as often as that helps: a disk that was away for a moment or full for a day is no reason
-//! to end a node whose ephemeral half needs no disk. Meanwhile [`Store::propose`] says what is wrong. Only what opening
-//! does not heal (rows that cannot be decoded, a file that was deleted, a store that breaks again and again) makes
-//! [`Store::failed`] answer, which the node takes as the end. A file that is in use, from a newer version or from another
-//! node is refused by [`Store::open`] with an [`OpenError`] that names it and says what to do, and so is a damaged one.
+//! openraft and redb both stop at the first storage error. The store then reopens the file and restarts Raft,
+//! so that a transient or full-disk error does not stop a node whose ephemeral data needs no disk. Meanwhile
+//! [`Store::propose`] returns the error. [`Store::failed`] resolves, and the node exits, only for undecodable
+//! rows, a deleted file or repeated failures. [`Store::open`] rejects a file that is locked, damaged, newer
+//! or another node's with an [`OpenError`].
 //!
-//! Before a disk is full the store takes no more data, so that votes and deletions always have room, and a leader lets a
-//! member with more room lead: see `room`, `store::admission` and `store::cleanup`.
+//! The store rejects new data before the disk is full, so that votes and deletions always fit, and a leader
+//! that is low on space transfers leadership.
 //!
-//! A committed *command* that cannot be applied is its own fault, and does not stop the node: it is passed over, kept
-//! in quarantine, logged as an error, and counted by [`Store::quarantined`]. The module `quarantine` says why nodes of
-//! one release decide that alike, and what to do where releases differ.
+//! A committed command that cannot be applied does not stop the node. It is skipped, logged and counted by
+//! [`Store::quarantined`]; see `quarantine`.
 //!
 //! # Corruption
 //!
-//! | what | verified |
-//! |---|---|
-//! | every page, by redb | when the file is opened, before anything is served or written |
-//! | every page, against a checksum in memory (`file::page_checksums`) | whenever it is read from the disk |
-//! | rows and log entries with their keys (`checksum`) | whenever they are served, applied, sent or copied |
-//! | the last commit before a crash (`file::commit_counter`) | when the file is opened |
-//! | a snapshot file | before it is sent, and by the receiver as it is installed |
+//! - redb verifies every page when the file is opened.
+//! - Every page read from disk is compared with a checksum in memory.
+//! - Rows and log entries have checksums that are verified whenever they are served, applied, sent or copied.
+//! - A commit counter detects the loss of the last commit before a crash.
+//! - A snapshot file is verified by both sender and receiver, and rebuilt if it is damaged.
 //!
-//! A finding in the data file disables the store ([`Store::corruption`]) and is recorded beside the file, so that later starts
-//! refuse it. A damaged snapshot file is made again from the rows.
+//! Corruption of the data file disables the store ([`Store::corruption`]) and leaves a marker file that
+//! blocks later starts.
 //!
-//! # Several nodes
+//! # Clusters
 //!
-//! - Calls between nodes go over a [`Transport`] that the node brings along; what arrives is handed to
-//!   [`Store::serve`]. Ids are for ever, addresses are not.
-//! - Both ends of a new connection make sure of each other: [`Store::claim`], [`Store::recognise`]. A data directory that is
-//!   a copy, or older than what the others have seen of it, takes part in nothing ([`Refusal`]; see `identity`).
-//! - A [`Group`] is founded once, by [`Store::found`], and later nodes are let in by the leader, by
-//!   [`Store::admit`]: first as a learner, then, when it has caught up, as a voter. One that comes empty to the address of
-//!   another takes its place. Nobody leaves by himself: [`Store::expel`]. A node with rows of its own never joins another
-//!   group.
-//! - Who stands for election asks first whether he would win; a leader that goes hands over: see `elections`.
-//! - [`Store::standing`] says whether a node had once what the group had committed when it came.
-//! - [`Store::propose`] on a node that does not lead goes to the one that does, and waits until the write is in
-//!   the rows here. While nobody leads it waits, and answers [`ProposeError::NoLeader`] at its deadline.
-//! - Reads are local. [`Store::read_barrier`] makes the next one miss nothing that was acknowledged anywhere.
-//! - Opening applies only what is known to be committed, and what the leader confirms later comes through the
-//!   channel.
-//! - Commands stay encoded in the log until they are applied, so that a node can receive and pass on what it
-//!   cannot decode.
-//! - A snapshot is a file that is made, sent and installed row by row, whatever its size.
+//! - Requests between members go over a [`Transport`] and are handled by [`Store::serve`]. Ids are permanent;
+//!   addresses may change.
+//! - Both ends of a connection verify each other ([`Store::claim`], [`Store::recognise`]). A copied or
+//!   outdated data directory is excluded ([`Refusal`]).
+//! - A [`Group`] is bootstrapped once by [`Store::found`]. [`Store::admit`] adds a node as a learner and
+//!   promotes it once it has caught up; an empty node at a member's address replaces that member. Members
+//!   leave only through [`Store::expel`]. A node with its own rows never joins another group.
+//! - Elections use pre-vote, and a leader that shuts down transfers leadership.
+//! - [`Store::standing`] reports whether a node has caught up with the group since it joined.
+//! - On a follower, [`Store::propose`] forwards to the leader and waits until the write is applied locally.
+//!   Without a leader it returns [`ProposeError::NoLeader`] at its deadline.
+//! - Reads are local. After [`Store::read_barrier`] they include every acknowledged write.
+//! - Opening applies only entries known to be committed; the rest arrive on the channel.
+//! - Commands stay encoded until they are applied, so a member can replicate commands that it cannot decode.
+//! - Snapshots are created, sent and installed row by row.
 
 pub mod backup;
 mod consensus;

@@ -1,4 +1,4 @@
-//! The handle: opening, writing, asking how it is, closing.
+//! The [`Store`] handle.
 
 mod abandoned_uploads;
 mod admission;
@@ -46,13 +46,12 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Pause before a command that found no leader is tried again.
 const RETRY: Duration = Duration::from_millis(20);
-/// How long a leader waits for the first word of the others: some signs of life.
+/// How long a new leader waits for the first heartbeat responses.
 const WORD_MOST: Duration = Duration::from_secs(3);
-/// Pause before a snapshot that does not come is asked for again.
+/// Delay before a snapshot is requested again.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// How long a command waits for a leader: longer than an election takes, and no longer than callers do.
+/// Maximum wait for a leader: longer than an election, but not longer than callers wait.
 const ELECTION_MOST: Duration = Duration::from_secs(5);
 
 /// The durable rows of this node. Clones are handles to the same store.
@@ -61,15 +60,15 @@ pub struct Store(pub(crate) Arc<Shared>);
 
 pub(crate) struct Shared {
     pub(crate) parts: Parts,
-    /// the one that runs; another one after it broke
+    /// Replaced after a failure.
     pub(crate) engine: ArcSwap<Engine>,
-    /// why nothing can be written at the moment
+    /// Reason for a temporary write outage.
     pub(crate) fault: ArcSwapOption<String>,
-    /// why nothing will be any more
+    /// Set on permanent failure.
     pub(crate) failed: watch::Sender<Option<Failure>>,
     pub(crate) standing: watch::Sender<Standing>,
     pub(crate) install_space: InstallSpace,
-    /// what looks after it; gone once it is shutting down
+    /// Background tasks; empty once shutting down.
     keepers: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -80,19 +79,17 @@ impl std::fmt::Debug for Store {
 }
 
 impl Store {
-    /// Opens the file, brings the rows up to the end of the log, starts Raft, and, where this node is the
-    /// only voter, waits until it leads.
+    /// Opens the data file, applies the committed log and starts Raft. The only voter also waits until it is
+    /// the leader.
     ///
-    /// Answers the store and all rows of naming, as changes from nothing: load these first, then follow the channel.
-    /// Together they are complete and without repetition: every write that was acknowledged before is in
-    /// the rows, every change that follows comes through the channel exactly once. (With several voters the
-    /// newest acknowledged writes may be among those that follow, once a leader has confirmed them.)
+    /// Returns the store and the initial naming rows. Load these, then read the channel: together they
+    /// deliver every acknowledged write exactly once. With several voters, the latest writes may arrive on
+    /// the channel once a leader has confirmed them.
     ///
-    /// A full channel holds back writes and their answers. Whoever reads it must therefore never wait for
-    /// [`Store::propose`].
+    /// A full channel blocks writes, so its reader must never wait for [`Store::propose`].
     ///
     /// # Errors
-    /// [`OpenError`], each with the file and what can be done.
+    /// Returns an [`OpenError`] that names the file and the remedy.
     pub fn open(
         options: RaftOptions,
         feed: impl Into<Feed>,
@@ -100,11 +97,11 @@ impl Store {
         Self::open_on(None, options, feed)
     }
 
-    /// [`Store::open`] for a node among others, which are reached by `transport`, and whose calls are to be
-    /// handed to [`Store::serve`]. It takes part in nothing before [`Store::introduced`].
+    /// Like [`Store::open`], for a cluster member. Pass incoming calls to [`Store::serve`]. The member does
+    /// not participate before [`Store::introduced`].
     ///
     /// # Errors
-    /// [`OpenError`].
+    /// See [`Store::open`].
     pub fn open_on(
         transport: Option<Arc<dyn Transport>>,
         options: RaftOptions,
@@ -113,7 +110,7 @@ impl Store {
         Self::opened(transport, options, feed.into())
     }
 
-    /// Without type parameters: with them, all of Raft would be compiled again in each crate that opens a store.
+    /// Not generic, so that Raft is not compiled again in every crate that opens a store.
     fn opened(
         transport: Option<Arc<dyn Transport>>,
         options: RaftOptions,
@@ -165,22 +162,23 @@ impl Store {
         })
     }
 
-    /// Whose file it is.
+    /// Returns the id of this node.
     pub fn node_id(&self) -> u64 {
         self.0.parts.identity.node()
     }
 
-    /// The group of the file; none before one was founded or joined.
+    /// Returns the group id, or `None` before bootstrapping or joining.
     pub fn group(&self) -> Option<Group> {
         self.0.parts.network.group.get()
     }
 
-    /// Writes `command`, through the leader where another node leads. When this answers, the write is durable on
-    /// a majority, it is in the rows of this node, and its changes are in the channel; a node that lags behind the
-    /// leader by more than three seconds answers before that.
+    /// Writes `command`, forwarding it to the leader if needed.
+    ///
+    /// On return the write is durable on a quorum, applied locally and published. A node that lags by more
+    /// than three seconds returns before applying it.
     ///
     /// # Errors
-    /// [`ProposeError`]; each variant says whether the command may have been written.
+    /// Each [`ProposeError`] variant says whether the command may have been written.
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
@@ -190,7 +188,7 @@ impl Store {
             }
             let began = Instant::now();
             let written = match recorded {
-                // While a member of an older release votes, there is no record, but the change is made all the same.
+                // While an older release votes, write the change without its audit entry.
                 Some(recorded) => match self.carried(&recorded, began).await {
                     Err(ProposeError::Unstorable { .. }) => self.carried(&plain, began).await,
                     written => written,
@@ -202,11 +200,11 @@ impl Store {
         })
     }
 
-    /// Writes `command` on whichever node leads, also when it takes a while until one does.
+    /// Writes `command` through the leader, retrying while there is none.
     async fn carried(&self, command: &EncodedCommand, began: Instant) -> Result<Written, ProposeError> {
         let after = self.0.parts.options.propose_timeout;
         let patience = began + ELECTION_MOST.min(after);
-        // set while nothing is under way: a deadline that comes then finds that nothing was written
+        // Set between attempts: a timeout then means that nothing was written.
         let mut refused = None;
         let attempts = async {
             loop {
@@ -223,20 +221,20 @@ impl Store {
         let answer = timeout_at(began + after, attempts).await;
         let answer = answer.unwrap_or_else(|_| Err(refused.unwrap_or(ProposeError::Timeout { after })));
         answer.map_err(|error| match error {
-            // the leader counts from when it was asked
+            // Report the caller's timeout rather than the leader's.
             ProposeError::Timeout { .. } => ProposeError::Timeout { after: rounded(began.elapsed()) },
             error => error,
         })
     }
 
-    /// What Raft knows at this moment.
+    /// Returns the current Raft status.
     pub fn status(&self) -> RaftStatus {
         let silence = self.0.parts.conduct.silence();
         RaftStatus::new(&self.0.engine.load().metrics.borrow(), silence)
     }
 
-    /// Waits until the store has failed for good, which it may never. A node should then stop: it can still
-    /// read what it has in memory, but it takes no writes. What opening the file again heals is no such failure.
+    /// Waits for a permanent failure, after which the node should stop. Failures that reopening the file
+    /// fixes do not count.
     pub fn failed(&self) -> BoxFuture<'_, Failure> {
         Box::pin(async move {
             let mut failed = self.0.failed.subscribe();
@@ -260,7 +258,7 @@ impl Store {
             let mut metrics = engine.metrics.clone();
             let made = async {
                 loop {
-                    // One that is being made already may cover less; then there has to be another.
+                    // A snapshot already in progress may cover less, so another may be needed.
                     engine.raft.trigger().snapshot().await.map_err(|error| stopped(error.to_string()))?;
                     let covered = metrics.wait_for(|metrics| {
                         metrics.running_state.is_err() || metrics.snapshot.map(|id| id.index) >= wanted
@@ -278,8 +276,8 @@ impl Store {
         })
     }
 
-    /// Lets another member lead, where this one does: writes wait for a moment instead of an election. To be called
-    /// before the connections to the others are closed. Answers whether this node leads no others.
+    /// Transfers leadership, so that writes need not wait for an election timeout. Call before closing peer
+    /// connections. Returns whether this node leads no other members.
     pub fn hand_over(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let engine = self.0.engine.load_full();
@@ -287,11 +285,11 @@ impl Store {
         })
     }
 
-    /// Takes no more writes, finishes those that wait, stops Raft and closes the file. The channel of committed changes
-    /// must be read until this returns, or dropped. A second call does nothing.
+    /// Drains pending writes, stops Raft and closes the file. Idempotent. Keep reading the change channel
+    /// until this returns, or drop it.
     ///
     /// # Errors
-    /// [`ShutdownError`]. What was acknowledged is safe in any case.
+    /// Returns [`ShutdownError`]; acknowledged writes are safe regardless.
     pub fn shutdown(&self) -> BoxFuture<'_, Result<(), ShutdownError>> {
         Box::pin(async move {
             self.disconnects();
@@ -300,7 +298,7 @@ impl Store {
                 keeper.abort();
             }
             let engine = self.0.engine.load_full();
-            // Without a majority nothing that waits will be written: nobody waits for that.
+            // Without a quorum, queued writes cannot finish, so do not wait for them.
             let led = !member_state::deserted(&engine.metrics.borrow());
             let stopped = engine.stop(if led { after } else { after.min(RETRY) }, after).await;
             let closed = blocking(&self.0.parts.db, |db| db.close()).await;
@@ -316,8 +314,7 @@ impl Store {
         &self.0.parts.db
     }
 
-    /// Writes here, if this node leads. A leader that others no longer answer takes nothing more: the write would wait
-    /// for them, and perhaps be undone by the leader that they have chosen meanwhile.
+    /// Writes as the leader. Fails fast without a quorum, since a new leader might undo the write.
     pub(crate) async fn attempt(&self, command: EncodedCommand) -> Result<Written, ProposeError> {
         let patience = if command.is_urgent() { Duration::ZERO } else { WORD_MOST };
         self.all_know(command.level(), patience).await?;
@@ -332,18 +329,18 @@ impl Store {
         drop(queue);
         sent.map_err(|_| ProposeError::ShuttingDown)?;
         answer.await.unwrap_or_else(|_| {
-            Err(ProposeError::Storage { reason: "the write was given up without an answer".into() })
+            Err(ProposeError::Storage { reason: "the write was dropped without a response".into() })
         })
     }
 
-    /// Whether this node can take more data, if it leads.
+    /// Checks that this node, as the leader, can accept more data.
     pub(crate) fn can_grow(&self) -> Result<(), ProposeError> {
         let conduct = &self.0.parts.conduct;
         if let Some(fault) = self.0.fault.load_full() {
             return Err(ProposeError::Storage { reason: fault.to_string() });
         }
         if conduct.is_short_of_room() {
-            // else somebody with more room is about to lead
+            // Otherwise leadership is about to move to a member with more space.
             let full = ProposeError::Full { reason: "the disk of this node is full".into() };
             return Err(if conduct.has_nobody_else() { full } else { ProposeError::NoLeader });
         }
@@ -353,8 +350,8 @@ impl Store {
         Ok(())
     }
 
-    /// Makes sure that every voter knows commands of this level: one that does not would go its own way from there on. Waits
-    /// for those that were not heard since this node leads.
+    /// Checks that every voter supports commands of `level`; one that does not would diverge. Waits for
+    /// voters that have not reported yet.
     async fn all_know(&self, level: u32, patience: Duration) -> Result<(), ProposeError> {
         let lacking = || {
             let engine = self.0.engine.load();
@@ -372,7 +369,7 @@ impl Store {
                 }
                 Some((member, false)) if Instant::now() >= patience => {
                     format!(
-                        "member {member} does not answer, and may run an older release that cannot read it"
+                        "member {member} is unreachable and may run an older release that cannot read it"
                     )
                 }
                 Some(_) => {
@@ -384,7 +381,6 @@ impl Store {
         }
     }
 
-    /// Whether so many members lack room that no majority is left to write.
     fn most_are_short(&self) -> bool {
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();
@@ -397,7 +393,7 @@ impl Store {
         self.0.keepers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Where this node alone votes: waits until it leads, and corrects its address.
+    /// If this node is the only voter, waits until it leads and updates its address.
     pub(crate) async fn take_office(&self) -> Result<(), OpenError> {
         let RaftOptions { path, grace, .. } = &self.0.parts.options;
         let node_id = self.node_id();
@@ -420,7 +416,7 @@ impl Store {
         self.correct_address().await
     }
 
-    /// Asks Raft itself: what it publishes comes a little later.
+    /// Queries Raft directly: its metrics lag.
     async fn is_only_voter(&self) -> Result<bool, OpenError> {
         let (node_id, path) = (self.node_id(), self.0.parts.options.path.clone());
         let only = move |state: &State| state.membership_state.effective().voter_ids().eq([node_id]);
@@ -428,7 +424,7 @@ impl Store {
         answer.map_err(|error| OpenError::Raft { path, reason: error.to_string() })
     }
 
-    /// A node is known by its id; where it is reached may have changed since the last start.
+    /// Updates this node's address in the membership if it has changed.
     async fn correct_address(&self) -> Result<(), OpenError> {
         let RaftOptions { address, path, grace, .. } = &self.0.parts.options;
         let node_id = self.node_id();
@@ -448,12 +444,12 @@ impl Store {
     }
 }
 
-/// As people say it.
+/// Rounds up to 100 ms for display.
 fn rounded(time: Duration) -> Duration {
     Duration::from_millis(u64::try_from(time.as_millis().next_multiple_of(100)).unwrap_or(u64::MAX))
 }
 
-/// The file, whose it is, all rows, and the last entry that they contain.
+/// Database, node id, initial rows and last applied index.
 type Opened = (Arc<Db>, u64, InitialRows, Option<u64>);
 
 async fn open_file(options: &RaftOptions, feed: &Feed) -> Result<Opened, OpenError> {
@@ -467,7 +463,7 @@ async fn open_file(options: &RaftOptions, feed: &Feed) -> Result<Opened, OpenErr
             db.reopen()?;
         }
         if let Err(error) = db.shrink() {
-            tracing::warn!(%error, "the data file could not be made smaller");
+            tracing::warn!(%error, "failed to compact the data file");
             db.reopen()?;
         }
         let db = Arc::new(db);

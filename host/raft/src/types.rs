@@ -1,4 +1,4 @@
-//! What Raft carries, and the only place where openraft's type parameters are chosen.
+//! openraft's type configuration and the payload of log entries.
 
 use muster_core::persist::{Command, Reply};
 use serde::{Deserialize, Serialize};
@@ -29,25 +29,21 @@ pub(crate) type Metrics = openraft::RaftMetrics<NodeId, Node>;
 pub(crate) type State = openraft::RaftState<NodeId, Node, openraft::TokioInstant>;
 pub(crate) type Fatal = openraft::error::Fatal<NodeId>;
 
-/// The content of one log entry: the commands that were waiting when it was proposed, in order.
-///
-/// openraft 0.9 makes one log append, hence one fsync, of every write. Writes that wait for the same fsync
-/// therefore share an entry (see `proposer`).
+/// The commands of one log entry, in order. They share one fsync (group commit; see `proposer`).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Batch {
-    /// encoded, and decoded only where they are applied: an entry can be read, counted and sent to other
-    /// nodes whatever is in it
+    /// Decoded only when applied, so that any entry can be read and replicated.
     pub(crate) commands: Vec<EncodedCommand>,
 }
 
-/// What applying an entry answered: one reply for each of its commands.
+/// One reply per command of an entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Applied {
-    /// in the order of the commands; of one that was quarantined, the reason
+    /// One per command; the error is the reason for quarantining it.
     pub(crate) replies: Vec<Result<Reply, String>>,
 }
 
-/// What changes the rows; none where only an entry of the record is written.
+/// Unwraps an audited command. Returns `None` if only an audit entry is written.
 pub(crate) fn inner(command: &Command) -> Option<&Command> {
     match command {
         Command::Recorded(recorded) | Command::Turned(recorded) => recorded.command.as_ref(),
@@ -78,17 +74,17 @@ pub(crate) struct EncodedCommand(Arc<RawValue>);
 pub(crate) enum EncodeError {
     #[error("{0}")]
     Json(#[from] serde_json::Error),
-    #[error("a value does not survive being written as JSON (a number that is not finite?)")]
+    #[error("a value cannot be represented in JSON (a number that is not finite?)")]
     Changed,
 }
 
 impl EncodedCommand {
-    /// Encodes `command` and makes sure that it will be read as it was meant: JSON has no NaN, and a log
-    /// entry that cannot be read back would be found out only when it is too late to refuse it.
+    /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
+    /// rejected once committed.
     pub(crate) fn new(command: &Command) -> Result<Self, EncodeError> {
         let encoded = Self(serde_json::value::to_raw_value(command)?.into());
         if inner(command).is_none_or(|command| command.level() > 0) {
-            // Texts and whole numbers, of which JSON loses nothing; some are long.
+            // Only strings and integers, which always round-trip and may be large.
             return Ok(encoded);
         }
         match encoded.decode() {
@@ -101,8 +97,8 @@ impl EncodedCommand {
         serde_json::from_str(self.0.get())
     }
 
-    /// Whether it must not wait for members that were not heard yet: a turn of health is rather written without its entry, and
-    /// a configuration in the older way.
+    /// Returns whether to fall back at once instead of waiting for member reports: a health transition is
+    /// then written without its log entry, and history in the older layout.
     pub(crate) fn is_urgent(&self) -> bool {
         matches!(self.kind(), Some("Turned" | "AppendPast" | "TrimHistory"))
     }
@@ -112,7 +108,7 @@ impl EncodedCommand {
         self.0.get().split('"').nth(1)
     }
 
-    /// [`Command::level`], without decoding it: a text may be large.
+    /// Returns [`Command::level`] without decoding the command, which may be large.
     pub(crate) fn level(&self) -> u32 {
         let kind = self.kind();
         // No string contains this, because its quotes would be escaped.
@@ -121,12 +117,12 @@ impl EncodedCommand {
         level_of(kind).max(level_of(recorded.and_then(|(_, command)| command.split('"').next())))
     }
 
-    /// Whether it is made to fill a page of the log by itself.
+    /// Returns whether it is sized to fill one page of the log.
     pub(crate) fn fills_a_page(&self) -> bool {
         matches!(self.kind(), Some("Upload" | "Piece"))
     }
 
-    /// As it is in the log.
+    /// Returns the encoded form.
     pub(crate) fn text(&self) -> &str {
         self.0.get()
     }

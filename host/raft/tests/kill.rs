@@ -1,13 +1,12 @@
 //! `kill -9` at any moment loses no acknowledged write.
 //!
-//! The program runs itself as a writer: eight tasks that propose one command after the other and print each
-//! acknowledgement. It is killed, mostly while it writes, sometimes while it opens what the last kill left.
-//! A copy of the file is then opened and compared: for each task the rows must be exactly those after its
-//! last printed command, or after the next one, which may have been on its way. The next writer goes on with
-//! the killed file itself.
+//! The program runs itself as a writer: eight tasks propose commands in sequence and print each
+//! acknowledgement. It is killed, usually while writing and sometimes while recovering. In a copy of the
+//! file, each task's rows must then match its last acknowledged command or the next one, which may have been
+//! in flight. The next writer continues with the killed file.
 //!
-//! `MUSTER_KILL_ROUNDS` (220) and `MUSTER_KILL_SEED` (random, printed) may be set. The seed decides commands
-//! and moments; the scheduler has its say in what is going on at the moment.
+//! `MUSTER_KILL_ROUNDS` (220) and `MUSTER_KILL_SEED` (random, printed) may be set. The seed determines the
+//! commands and delays, but not the scheduling.
 #![allow(clippy::print_stdout, reason = "a writer tells what is acknowledged, and a test how it went")]
 #![allow(clippy::disallowed_methods, reason = "own tasks, own settings; nothing else reads them")]
 
@@ -104,12 +103,12 @@ async fn write(path: PathBuf, seed: u64, from: Vec<u64>) -> anyhow::Result<()> {
     anyhow::bail!("the store stopped by itself")
 }
 
-/// What one file has seen so far.
+/// The state of one data file across rounds.
 struct Lane {
     directory: tempfile::TempDir,
     seed: u64,
     random: Random,
-    /// per writer: commands known to be in the rows
+    /// Per writer: commands known to be in the rows.
     done: Vec<u64>,
     model: MemoryRows,
     tally: Tally,
@@ -119,11 +118,11 @@ struct Lane {
 struct Tally {
     rounds: u64,
     acknowledged: u64,
-    /// kills before the first acknowledgement: while opening
+    /// Kills before the first acknowledgement: while opening.
     before_any: u64,
-    /// writes found though their acknowledgement was never seen
+    /// Writes found though their acknowledgement was never seen.
     unseen: u64,
-    /// rounds after which there was a snapshot newer than before
+    /// Rounds that ended with a newer snapshot.
     with_snapshot: u64,
     snapshot: Option<u64>,
 }
@@ -175,7 +174,7 @@ impl Lane {
         Ok((child, BufReader::new(stderr).lines()))
     }
 
-    /// The command of `writer` after those that are done.
+    /// Applies the next command of `writer` to the model.
     fn carry_out(&mut self, writer: usize) {
         self.model.run(&command(self.seed, writer, self.done[writer]));
         self.done[writer] += 1;
@@ -219,14 +218,14 @@ fn of_writer(rows: &RowMap, writer: usize) -> RowMap {
 /// When a writer is killed.
 #[derive(Clone, Copy)]
 enum Moment {
-    /// so long after it was started, whether or not it got anything done
+    /// This long after the start, regardless of progress.
     AfterStart(Duration),
-    /// so long after its first acknowledgement. What an early kill left may need an election first, which takes
-    /// longer than all of the writing: without waiting for it, a file would never get beyond that state.
+    /// This long after the first acknowledgement. A file from an early kill may need an election first, and
+    /// would otherwise never progress.
     AfterFirst(Duration),
 }
 
-/// Lets the writer run until `moment`, kills it, and answers all it had acknowledged.
+/// Kills the writer at `kill_point` and returns its acknowledgements.
 async fn acknowledgements(
     child: &mut Child,
     mut lines: Lines<BufReader<ChildStderr>>,
@@ -249,7 +248,7 @@ async fn acknowledgements(
         }
     }
     child.kill().await?;
-    // what was printed before the end is in the pipe
+    // Drain what was printed before the kill.
     while let Some(line) = tokio::time::timeout(Duration::from_secs(10), lines.next_line()).await?? {
         seen.push(parse(&line)?);
     }

@@ -1,9 +1,8 @@
-//! The lists of one snapshot, each encoded once, for all who ask for the same.
+//! Per-snapshot cache of encoded instance lists.
 //!
-//! Clients name clusters and ask for healthy instances all the time, and nearly always this changes nothing: all instances
-//! are of the one cluster, and all are healthy. Then they share the bytes of the ordinary list. What is left is kept beside
-//! it, a few lists a snapshot, so that no question of a client makes a node grow. Subscribers for whom a filter chose the same
-//! instances share a list as well.
+//! Clients often select clusters or healthy instances, and this usually excludes nothing. Such queries share
+//! the bytes of the default list. Other variants are cached too, but only a few per snapshot, so that clients
+//! cannot make the cache grow. Subscribers for which a filter selects the same instances also share a list.
 
 use crate::wire;
 use arcstr::ArcStr;
@@ -11,44 +10,46 @@ use bytes::Bytes;
 use muster_core::naming::{Query, Selected, ServiceSnapshot};
 use std::sync::{Arc, OnceLock};
 
-/// Lists kept beside the ordinary one. Who asks for yet another has it made anew.
+/// Maximum number of cached variants besides the default list. Further ones are encoded on every request.
 const OTHERS: usize = 16;
-/// Clusters of a service that are told apart: one bit each.
+/// Maximum number of service clusters in a cache key, one bit each.
 const CLUSTERS: usize = 64;
 
-/// Hosts as [`wire::hosts`] writes them, and whether the protection threshold was reached.
+/// Hosts encoded by [`wire::hosts`], and whether the protection threshold was reached.
 pub type Hosts = (Bytes, bool);
 
-/// Which of a list somebody gets: ascending indices, or none for all of them.
+/// The selected instances of a list, as ascending indices. `None` selects all.
 pub type Which = Option<Arc<[u32]>>;
 
-/// What was encoded of a snapshot so far. Readers share it without a lock.
+/// The encoded lists of one snapshot, shared by readers without a lock.
 #[derive(Debug, Default)]
 pub struct Encoded {
-    /// all clusters, enabled instances, healthy or not
+    /// The enabled instances of all clusters, healthy or not.
     ordinary: OnceLock<Hosts>,
-    /// empty for most services, which are only asked for the ordinary list
+    /// Unset for most services, whose clients only request the default list.
     others: OnceLock<Box<Others>>,
 }
 
 #[derive(Debug)]
 struct Others {
-    /// names of the clusters that have instances; none when there are too many
+    /// Names of the clusters that have instances; `None` if there are too many.
     clusters: Option<Box<[ArcStr]>>,
     lists: [OnceLock<(Asked, Which, Hosts)>; OTHERS],
 }
 
-/// What makes a list another one.
+/// The parts of a query that distinguish one variant from another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Asked {
-    /// a bit for each of the clusters with instances
+    /// One bit per cluster with instances.
     clusters: u64,
     healthy_only: bool,
 }
 
 impl Encoded {
-    /// The list of `snapshot`, whose encoded lists these are: what `query` finds, and of that what a filter chose. All queries
-    /// have to agree on protection and on disabled instances, which are settings of the node.
+    /// Returns the encoded instances that `query` and then `indices` select.
+    ///
+    /// `snapshot` must be the one this cache belongs to. All queries must agree on protection and on disabled
+    /// instances, which are node settings.
     pub fn list(&self, snapshot: &ServiceSnapshot, query: &Query<'_>, which: &Which) -> Hosts {
         if query.clusters.trim().is_empty() && !query.healthy_only && which.is_none() {
             return self.ordinary(snapshot, query);
@@ -73,7 +74,7 @@ impl Encoded {
         self.ordinary.get_or_init(|| anew(snapshot, &all, &None)).clone()
     }
 
-    /// A list that nobody has asked for yet: the ordinary one when it leaves nobody out.
+    /// Encodes a new variant, or reuses the default list if the variant excludes nothing.
     fn make(&self, snapshot: &ServiceSnapshot, query: &Query<'_>, which: &Which) -> Hosts {
         let found = chosen(snapshot.select(query), which);
         let all = snapshot.instances.iter().filter(|one| one.enabled || !query.enabled_only).count();
@@ -92,7 +93,7 @@ fn encode(snapshot: &ServiceSnapshot, found: &Selected) -> Hosts {
     (wire::hosts(&snapshot.key, &found.instances, found.protected), found.protected)
 }
 
-/// What a filter left of what a query found.
+/// Applies a filter's selection to a query result.
 pub(crate) fn chosen(found: Selected, which: &Which) -> Selected {
     let Some(which) = which else { return found };
     let instance = |index: &u32| found.instances.get(*index as usize).cloned();
@@ -113,7 +114,7 @@ impl Others {
         Self { clusters: Some(clusters.into()), lists: Default::default() }
     }
 
-    /// None where there are too many clusters to tell.
+    /// Returns the cache key for `query`, or `None` if there are too many clusters.
     fn asked(&self, query: &Query<'_>) -> Option<Asked> {
         let clusters = self.clusters.as_deref()?;
         let bit = |name: &str| clusters.iter().position(|one| **one == *name).map_or(0, |at| 1 << at);
@@ -130,7 +131,7 @@ impl Others {
     }
 }
 
-/// The bits of all clusters.
+/// Returns the bit mask of all clusters.
 fn all(clusters: &[ArcStr]) -> u64 {
     clusters.iter().enumerate().fold(0, |bits, (at, _)| bits | 1 << at)
 }

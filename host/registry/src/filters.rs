@@ -1,7 +1,7 @@
-//! Push filters: which one narrows the lists of which services, and the answers they gave already.
+//! Push filters: their bindings to services, and a cache of their results.
 //!
-//! A filter is asked once per snapshot and kind of subscriber: the host notes what a filter wanted to know of a
-//! subscriber, and gives the same answer to every other one of whom the same is true.
+//! A filter is called once per snapshot and class of subscriber. The host records which subscriber attributes
+//! the filter read, and reuses the result for every subscriber with the same values.
 
 mod binding;
 mod bound;
@@ -41,13 +41,13 @@ pub struct Filters(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    /// narrowest scope first; of the same, those that the members agreed on
+    /// Most specific scope first; for equal scopes, cluster-wide bindings first.
     bindings: ArcSwap<Vec<Arc<Binding>>>,
-    /// those of the settings of this node
+    /// Bindings from this node's settings.
     by_file: Vec<Arc<Binding>>,
-    /// narrowest network first; of the same, what the members agreed on
+    /// Longest prefix first; for equal prefixes, cluster-wide labels first.
     subscribers: ArcSwap<Vec<Network>>,
-    /// those of the settings of this node
+    /// Networks from this node's settings.
     networks_by_file: Vec<Network>,
     memo: Mutex<HashMap<ListKey, Arc<List>>>,
     lasts: Mutex<Lasts>,
@@ -61,10 +61,10 @@ impl std::fmt::Debug for Filters {
 }
 
 impl Filters {
-    /// Binds the filters of the settings to their plugins, which judge their settings first.
+    /// Validates the configured filters and binds them to their plugins.
     ///
     /// # Errors
-    /// [`FilterError`], for the first that cannot be used.
+    /// Returns the [`FilterError`] of the first unusable filter.
     pub async fn load(
         host: &PluginHost,
         secrets: &Secrets,

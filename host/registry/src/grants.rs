@@ -1,7 +1,7 @@
-//! What health checks may have and reach beyond their targets: by the settings of this node, and by what operators granted
-//! on all members. Both together are in force at once, for versions that run already, too.
+//! Grants of extra hosts and secrets to health checks, from this node's settings and from the cluster. Their
+//! union takes effect immediately, also for running versions.
 //!
-//! The rows come from the naming loop in the order of the log. Nothing here waits.
+//! The naming loop delivers the rows in log order. Nothing here blocks.
 
 use crate::secrets::{Secrets, reference};
 use arc_swap::ArcSwap;
@@ -12,10 +12,10 @@ use muster_wasm::{HostRule, NotAHost, PluginHost};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Why something is not granted.
+/// Error returned when a grant is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum GrantError {
-    /// It is no host.
+    /// A host is invalid.
     #[error("hosts: {0}")]
     Host(#[from] NotAHost),
     /// The node has no such secret.
@@ -23,47 +23,47 @@ pub enum GrantError {
         "secrets: there is no secret named {name:?}; add it to [secrets] in the settings of every member"
     )]
     UnknownSecret {
-        /// as it was given
+        /// The requested name.
         name: String,
     },
-    /// The secret is one that the node itself needs.
+    /// The secret is used by the node itself.
     #[error(
-        "secrets: {name:?} is used by this node's own settings, so that only they can grant it: add to \
+        "secrets: {name:?} is used by this node's own settings and can only be granted there; add to \
          [plugins.grants.{plugin}]: secrets = [{name:?}]"
     )]
     OwnSecret {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// the secret
+        /// Secret name.
         name: String,
     },
-    /// The settings of this node do not take grants of the cluster.
+    /// Cluster grants are disabled on this node.
     #[error(
-        "this node takes grants from its settings alone: add to [plugins.grants.{plugin}] in them what {plugin} may have, \
-         or set plugins.cluster-grants = true where only operators reach this API"
+        "cluster grants are disabled on this node; add the grants for {plugin} to \
+         [plugins.grants.{plugin}] in its settings, or set plugins.cluster-grants = true if only \
+         operators can reach this API"
     )]
     OfTheFile {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
     },
-    /// More than a plugin may be granted.
+    /// The plugin would have too many grants.
     #[error("{plugin} would be granted more than {} hosts or secrets", muster_core::rollout::MAX_GRANTED)]
     TooMany {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
     },
 }
 
-/// What is granted now. Cheap to clone.
+/// The current grants. Cheap to clone.
 #[derive(Clone)]
 pub struct Grants(Arc<Inner>);
 
 struct Inner {
     by_file: BTreeMap<String, settings::Grants>,
     by_cluster: ArcSwap<BTreeMap<String, Granted>>,
-    /// whether what the cluster grants counts here
     follows: bool,
-    /// secrets that the settings of the node refer to
+    /// Secrets referenced by the node's settings.
     own: BTreeSet<String>,
     plugins: PluginHost,
     secrets: Secrets,
@@ -76,7 +76,7 @@ impl std::fmt::Debug for Grants {
 }
 
 impl Grants {
-    /// What the settings grant.
+    /// Creates the grants from the settings.
     pub fn new(settings: &settings::Settings, plugins: PluginHost, secrets: Secrets) -> Self {
         Self(Arc::new(Inner {
             by_file: settings.plugins.grants.clone(),
@@ -88,7 +88,7 @@ impl Grants {
         }))
     }
 
-    /// Takes over what the members have agreed on about a plugin.
+    /// Applies the cluster's grants for a plugin.
     pub(crate) fn agreed(&self, kind: PluginKind, name: &str, granted: &Granted) {
         let here = self.0.by_cluster.load();
         let before = here.get(name);
@@ -107,58 +107,58 @@ impl Grants {
             hosts = ?granted.hosts,
             secrets = ?granted.secrets,
             in_force = self.0.follows,
-            "what the cluster grants a plugin has changed"
+            "cluster grants for plugin changed"
         );
-        // Of a release that knows more kinds of hosts.
+        // A newer release may support more kinds of host rules.
         for error in granted.hosts.iter().filter_map(|text| text.parse::<HostRule>().err()) {
-            tracing::warn!(plugin = name, %error, "the cluster grants what this node cannot read, and does not take");
+            tracing::warn!(plugin = name, %error, "ignoring cluster grant that this node cannot parse");
         }
         let all = self.here(name);
         self.0.plugins.grant_hosts(name, all.hosts);
         self.0.secrets.grant(name, all.secrets);
     }
 
-    /// What the settings of this node grant.
+    /// Returns the grants from this node's settings.
     pub(crate) fn by_file(&self, name: &str) -> settings::Grants {
         self.0.by_file.get(name).cloned().unwrap_or_default()
     }
 
-    /// What the cluster grants, in force or not.
+    /// Returns the cluster's grants, even if they are disabled here.
     pub(crate) fn by_cluster(&self, name: &str) -> Granted {
         self.0.by_cluster.load().get(name).cloned().unwrap_or_default()
     }
 
-    /// What is granted here by both.
+    /// Returns the union of the grants that apply on this node.
     pub(crate) fn here(&self, name: &str) -> settings::Grants {
         let mut all = self.by_file(name);
         if self.0.follows {
             let granted = self.by_cluster(name);
             all.hosts.extend(granted.hosts.iter().filter_map(|text| text.parse().ok()));
-            // Other members may use other secrets themselves than this one.
+            // The member that accepted the grant may reserve different secrets.
             all.secrets.extend(granted.secrets.into_iter().filter(|name| !self.0.own.contains(name)));
         }
         all
     }
 
-    /// Everybody who is granted something.
+    /// Returns the names of all plugins with grants.
     pub(crate) fn names(&self) -> BTreeSet<String> {
         self.0.by_file.keys().chain(self.0.by_cluster.load().keys()).cloned().collect()
     }
 
-    /// Whether what the cluster grants counts here.
+    /// Returns whether cluster grants apply on this node.
     pub(crate) fn follows(&self) -> bool {
         self.0.follows
     }
 
-    /// The secrets of this node, with what is granted of them.
+    /// Returns this node's secrets, with their grants.
     pub(crate) fn secrets(&self) -> &Secrets {
         &self.0.secrets
     }
 
-    /// What an operator wants to grant, as it is kept.
+    /// Validates a requested grant and returns its normalised form.
     ///
     /// # Errors
-    /// [`GrantError`].
+    /// See [`GrantError`].
     pub(crate) fn admit(&self, plugin: &str, wanted: &Granted) -> Result<Granted, GrantError> {
         let plugin = || plugin.to_owned();
         if !self.0.follows {
@@ -180,7 +180,8 @@ impl Grants {
         all.map(|_| granted).ok_or_else(|| GrantError::TooMany { plugin: plugin() })
     }
 
-    /// What an operator wants to take back, as it is kept. What was granted may be no host here, and no secret any more.
+    /// Normalises grants to revoke. Does not validate: a granted host may not parse here, and a secret may no
+    /// longer exist.
     pub(crate) fn spelled(wanted: &Granted) -> Granted {
         let rule =
             |text: &String| text.parse().map_or_else(|_| text.clone(), |rule: HostRule| rule.to_string());
@@ -188,8 +189,8 @@ impl Grants {
     }
 }
 
-/// Secrets that the settings of the node refer to: the key of the members, and what lookups and filters are told.
-/// Whoever may grant by the API is not to send those to a service of theirs.
+/// Returns the secrets referenced by the node's settings: the cluster secret and those of lookups and
+/// filters. API callers must not be able to send these to their own services.
 fn own(settings: &settings::Settings) -> BTreeSet<String> {
     let key = settings.cluster.secret.as_ref().map(|secret| secret.reveal().to_owned());
     let filters = settings.filters.iter().flat_map(|filter| filter.settings.values());
@@ -207,7 +208,7 @@ mod tests {
         [cluster]\nsecret = \"secret:members\"\n[plugins.grants.PING]\nsecrets = [\"file\"]\n\
         hosts = [\"a.example:443\"]\n";
 
-    /// Of a node that takes what the cluster grants.
+    /// Returns the grants of a node with cluster grants enabled.
     fn following() -> Grants {
         grants(&format!("[plugins]\ncluster-grants = true\n{SETTINGS}"))
     }
@@ -224,7 +225,7 @@ mod tests {
         Granted { hosts: set(hosts), secrets: set(secrets) }
     }
 
-    /// What a service's setting becomes.
+    /// Resolves a service's reference to the secret `name`.
     fn password(grants: &Grants, name: &str) -> Result<String, String> {
         let spec = SettingSpec {
             key: "pwd".into(),

@@ -1,5 +1,5 @@
-//! The registry: services and their instances, checks, pushes, lookups, filters and the versions of plugins, with what HTTP and
-//! gRPC answer for them. A thin shell of tasks around the rules in `muster-core`.
+//! The service registry: instances, health checks, pushes, member lookup, filters and plugin rollout, with
+//! their HTTP and gRPC handlers. A thin layer of tasks around the domain logic in `muster-core`.
 
 mod catalog;
 pub mod encoded;

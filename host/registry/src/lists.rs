@@ -1,5 +1,5 @@
-//! The list of one service as one reader gets it: queried, narrowed by a filter, encoded. One place for HTTP
-//! replies, UDP pushes and gRPC, so that all of them agree.
+//! Builds the instance list for a reader: query, push filter, encoding. HTTP, UDP and gRPC all use it, so
+//! they agree.
 
 use crate::catalog::Catalog;
 use crate::encoded::{Encoded, Hosts, Which, chosen};
@@ -11,7 +11,7 @@ use muster_core::ServiceKey;
 use muster_core::naming::{Judged, Protection, Query, Selected, ServiceSnapshot};
 use std::sync::Arc;
 
-/// Makes lists. Cheap to clone.
+/// Builds instance lists. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Lists {
     published: Arc<Published>,
@@ -21,14 +21,14 @@ pub struct Lists {
     status: Arc<NodeStatus>,
 }
 
-/// The durable data of this node are not up to date, and this list would depend on them. Who asks keeps the list that it
-/// has, or asks another node.
+/// The list depends on durable data that is not up to date on this node. The client keeps its list or tries
+/// another member.
 #[derive(Debug, thiserror::Error)]
 #[error("the durable data of this node are not up to date: {0}")]
 pub struct NotCurrent(Arc<String>);
 
 impl Lists {
-    /// Over what is published, narrowed by `filters`.
+    /// Creates a builder over the published snapshots.
     pub fn new(published: Arc<Published>, filters: Filters, protection: Protection) -> Self {
         let catalog = Arc::new(Catalog::new(published.clone()));
         Self { published, catalog, filters, protection, status: Arc::default() }
@@ -39,16 +39,17 @@ impl Lists {
         &self.catalog
     }
 
-    /// Of a node whose durable data may not be up to date.
+    /// Makes the builder reject lists while the node's durable data is not up to date.
     #[must_use]
     pub fn of(self, status: Arc<NodeStatus>) -> Self {
         Self { status, ..self }
     }
 
-    /// Whether what this node knows of a service is all there is to know: also that there is none needs durable data.
+    /// Checks that this node's view of a service is complete. Even the absence of a service depends on
+    /// durable data.
     ///
     /// # Errors
-    /// [`NotCurrent`].
+    /// Returns [`NotCurrent`] otherwise.
     pub fn is_known(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
         let Some(why) = self.status.data_current.failure() else { return Ok(()) };
         let lives = |found: &ServiceSnapshot| found.ephemeral && !found.instances.is_empty();
@@ -56,13 +57,12 @@ impl Lists {
         if known { Ok(()) } else { Err(NotCurrent(why)) }
     }
 
-    /// The query for the enabled instances of some clusters.
+    /// Returns the query for the enabled instances of some service clusters.
     pub fn query<'a>(&self, clusters: &'a str, healthy_only: bool) -> Query<'a> {
         Query { clusters, healthy_only, enabled_only: true, protection: self.protection }
     }
 
-    /// The encoded list of a service as it is now, the same for everybody who asks; none when a filter narrows it for each. It
-    /// is encoded once per snapshot.
+    /// Returns the encoded list, cached per snapshot, or `None` if a push filter is bound to the service.
     pub fn unfiltered(&self, key: &ServiceKey, clusters: &str, healthy_only: bool) -> Option<Hosts> {
         let Some(found) = self.published.get(key) else { return Some((wire::no_hosts(), false)) };
         if self.filters.narrows(key) {
@@ -71,7 +71,7 @@ impl Lists {
         Some(found.lists.list(&found.snapshot, &self.query(clusters, healthy_only), &None))
     }
 
-    /// The encoded list of a service as `who` gets it; no hosts when nobody knows it.
+    /// Returns the encoded list for one subscriber; empty for an unknown service.
     pub async fn hosts(&self, key: &ServiceKey, clusters: &str, healthy_only: bool, who: &Who<'_>) -> Hosts {
         if let Some(hosts) = self.unfiltered(key, clusters, healthy_only) {
             return hosts;
@@ -82,7 +82,7 @@ impl Lists {
         found.lists.list(&found.snapshot, &query, &which)
     }
 
-    /// Why `who` sees what it sees: the same steps, each with what it left.
+    /// Explains a subscriber's list, step by step.
     pub async fn explain(
         &self,
         snapshot: &Arc<ServiceSnapshot>,
@@ -96,13 +96,12 @@ impl Lists {
         ListExplained { judged: snapshot.judge(query), shown, filter }
     }
 
-    /// Which of the instances of some clusters each of these subscribers gets. Makes no list of its own for
-    /// each.
+    /// Returns the filter's selection for each subscriber, without building their lists.
     pub async fn which(&self, snapshot: &Arc<ServiceSnapshot>, to: &[(&str, Who<'_>)]) -> Vec<Which> {
         self.filters.narrow(snapshot, &self.query("", false), to).await
     }
 
-    /// Encodes what [`Lists::which`] answered, for all subscribers who get the same.
+    /// Encodes a selection once for all subscribers that share it.
     pub fn encode(&self, snapshot: &ServiceSnapshot, clusters: &str, which: &Which) -> Hosts {
         let query = self.query(clusters, false);
         match self.published.get(&snapshot.key) {
@@ -113,7 +112,7 @@ impl Lists {
         }
     }
 
-    /// What is published meanwhile, unless that is older or gone.
+    /// Returns the published snapshot if it is newer than `snapshot`.
     pub fn newest(&self, snapshot: Arc<ServiceSnapshot>) -> Arc<ServiceSnapshot> {
         match self.published.get(&snapshot.key) {
             Some(found) if found.snapshot.revision > snapshot.revision => found.snapshot.clone(),
@@ -122,13 +121,13 @@ impl Lists {
     }
 }
 
-/// See [`Lists::explain`].
+/// Explains one subscriber's list.
 #[derive(Clone, Debug)]
 pub struct ListExplained {
-    /// what the query does with each instance
+    /// The query's decision on each instance.
     pub judged: Judged,
-    /// what the subscriber is sent
+    /// The list that the subscriber receives.
     pub shown: Selected,
-    /// what the filter did; none when no filter is bound to the service
+    /// The filter's decision, if one is bound.
     pub filter: Option<FilterExplained>,
 }

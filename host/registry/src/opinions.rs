@@ -1,4 +1,4 @@
-//! Second opinions: other members look at a target before it is called unhealthy.
+//! Second opinions: other members probe a target before it is marked unhealthy.
 
 use crate::naming::{Ask, NamingHandle};
 use crate::probe::Runner;
@@ -18,28 +18,27 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
-/// Targets that are asked about at once; more wait.
+/// Maximum number of targets with requests in flight. Further ones wait.
 const ASKING: usize = 64;
-/// Questions that wait for that.
+/// Capacity of the queue of waiting requests.
 pub const QUEUE: usize = 1_024;
-/// Checks for other members that are made at once. Past it the answer is that this node cannot tell.
+/// Maximum number of concurrent probes for other members. Further ones are inconclusive.
 const LOOKING: usize = 64;
-/// How much longer than the check its way may take.
+/// Time added to the probe timeout for the network round trip.
 const WAY_MOST: Duration = Duration::from_secs(2);
 
-/// Look at a target that seems dead to the sender.
+/// Request to probe a target that the sender found unhealthy.
 pub const LOOK: Subject = Subject { name: "look", is_old: true };
 
-/// A check that another member wants made.
+/// A probe requested by another member.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Look {
     target: Arc<Target>,
     checker: CheckerSettings,
-    /// longest time for the check
     timeout: Millis,
 }
 
-/// Starts the executor of questions.
+/// Starts the executor that requests second opinions.
 pub fn start(tasks: &Tasks, links: Links, naming: NamingHandle, mut asks: mpsc::Receiver<Ask>) {
     tasks.spawn("second opinions", |stop| async move {
         let mut running = FuturesUnordered::new();
@@ -65,11 +64,11 @@ async fn carry(links: &Links, naming: &NamingHandle, ask: Ask) {
         join_all(answers).await.into_iter().map(|answer| answer.unwrap_or(Outcome::Inconclusive)).collect();
     let id = job.id;
     if naming.step(move |naming, _| naming.opinions(id, &outcomes)).await.is_err() {
-        tracing::debug!("second opinions came and the registry does not answer");
+        tracing::debug!("failed to deliver second opinions to the naming loop");
     }
 }
 
-/// Looks at targets for other members. Cheap to clone.
+/// Probes targets for other members. Cheap to clone.
 #[derive(Clone)]
 pub struct Observer {
     plugins: PluginHost,
@@ -85,18 +84,18 @@ impl std::fmt::Debug for Observer {
 }
 
 impl Observer {
-    /// With this node's plugins and secrets, and where this node may look.
+    /// Creates a prober with this node's plugins, secrets and target allow-list.
     pub fn new(plugins: PluginHost, secrets: Secrets, targets: Arc<Targets>) -> Self {
         Self { plugins, secrets, targets, room: Arc::new(Semaphore::new(LOOKING)) }
     }
 
-    /// Makes the check, if there is room for one.
+    /// Runs the probe, unless the concurrency limit is reached.
     pub async fn look(&self, look: Look) -> Outcome {
         let Ok(_room) = self.room.try_acquire() else { return Outcome::Inconclusive };
         let mut runner = Runner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
         let Look { target, checker, timeout } = look;
         let report = runner.look(target, Arc::new(checker), timeout);
-        // On the guests' threads, as every check.
+        // Like every probe, it runs on the guest threads.
         let made = self.plugins.guest_runtime().spawn(report);
         made.await.map_or(Outcome::Inconclusive, |report| report.verdict.outcome)
     }

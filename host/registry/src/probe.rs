@@ -1,7 +1,7 @@
-//! Runs the checks that the rules ask for, and hands in how they ended.
+//! Executes the probes that the naming loop schedules and submits their results.
 //!
-//! How many run at once, and which waits, the rules have decided already. Everything that is not the target's
-//! doing - a plugin that is missing, broken or refused, a secret that cannot be read - is inconclusive.
+//! Concurrency limits and queueing are decided by the naming loop. Failures that are not the target's fault
+//! (a missing, broken or rejected plugin, an unreadable secret) are inconclusive.
 
 use crate::naming::{NamingHandle, Proposal};
 use crate::rollout::{Call, Lane, Trial, Trials};
@@ -28,21 +28,21 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinSet;
 
-/// Resolved settings kept for the next check with the same ones. Past it all are resolved again.
+/// Maximum number of cached resolved settings. When it is reached, the cache is cleared.
 const KEPT_SETTINGS: usize = 1_024;
-/// Durable writes under way at once.
+/// Maximum number of durable writes in flight.
 const PROPOSALS: usize = 64;
 
-/// What checks are made with.
+/// The dependencies of a probe.
 #[derive(Clone)]
 pub struct Prober {
-    /// the plugins
+    /// The plugin host.
     pub plugins: PluginHost,
-    /// what secrets of settings stand for
+    /// Resolves secret references in settings.
     pub secrets: Secrets,
-    /// versions on their way, which run for some of the targets
+    /// Candidate versions, which run for some of the targets.
     pub trials: Trials,
-    /// whom this node may dial for them
+    /// The target allow-list.
     pub targets: Arc<Targets>,
 }
 
@@ -52,8 +52,7 @@ impl std::fmt::Debug for Prober {
     }
 }
 
-/// Starts the executor of checks, on the guests' own threads: a check that begins elsewhere would wake another
-/// thread at its begin and at its end.
+/// Starts the probe executor on the guest threads, which saves two cross-thread wakeups per probe.
 pub fn start(tasks: &Tasks, prober: Prober, naming: NamingHandle, mut jobs: mpsc::Receiver<Box<ProbeJob>>) {
     let guests = prober.plugins.guest_runtime();
     tasks.spawn_on("probes", &guests, |stop| async move {
@@ -81,11 +80,11 @@ pub fn start(tasks: &Tasks, prober: Prober, naming: NamingHandle, mut jobs: mpsc
 
 async fn hand_in(naming: &NamingHandle, (id, report): (TargetId, Report)) {
     if naming.probed(id, report).await.is_err() {
-        tracing::warn!("a check ended and the registry does not answer");
+        tracing::warn!("failed to deliver probe result to the naming loop");
     }
 }
 
-/// Starts the executor of durable writes that the rules ask for. One that fails is asked for again by the rules.
+/// Starts the executor for durable writes proposed by the naming loop, which also retries failed ones.
 pub fn start_proposals(
     tasks: &Tasks,
     naming: NamingHandle,
@@ -98,7 +97,7 @@ pub fn start_proposals(
             tokio::select! {
                 Some(result) = running.next() => {
                     if let Err(error) = result {
-                        tracing::warn!(error = &error as &dyn std::error::Error, "a durable write failed");
+                        tracing::warn!(error = &error as &dyn std::error::Error, "durable write failed");
                     }
                 }
                 Some(Proposal { command, turned }) = proposals.recv(), if running.len() < PROPOSALS => {
@@ -118,26 +117,26 @@ pub fn start_proposals(
     });
 }
 
-/// Resolved settings, with the description and the grants by which they were resolved: another version may have other
-/// secrets, and what was granted may be taken back.
+/// Resolved settings, with the descriptor and grants used to resolve them: another version may have other
+/// secrets, and grants can be revoked.
 type Resolved = HashMap<Arc<CheckerSettings>, (Arc<Descriptor>, Arc<SecretGrants>, Arc<Settings>)>;
 
-/// Makes checks, with the settings of the last ones at hand.
+/// Runs probes and caches their resolved settings.
 pub(crate) struct Runner {
     prober: Prober,
     settings: Resolved,
-    /// the same for versions on their way
+    /// The cache for versions on trial.
     of_trials: Resolved,
 }
 
-/// A check that is about to run.
+/// A probe that is ready to run.
 struct Run {
     report: BoxFuture<'static, (TargetId, Report)>,
-    /// a version in shadow, for which nobody waits
+    /// A shadow call, which the report does not wait for.
     beside: Option<BoxFuture<'static, ()>>,
 }
 
-/// A version of a check, what it is told, and whom it may look at.
+/// A health check version with its resolved settings and target allow-list.
 #[derive(Clone)]
 struct Version {
     check: HealthCheck,
@@ -146,7 +145,7 @@ struct Version {
 }
 
 impl Runner {
-    /// For checks by the active versions alone.
+    /// Creates a runner that uses only the active versions.
     pub(crate) fn new(plugins: PluginHost, secrets: Secrets, targets: Arc<Targets>) -> Self {
         Self::of(Prober { plugins, secrets, trials: Trials::default(), targets })
     }
@@ -155,7 +154,7 @@ impl Runner {
         Self { prober, settings: HashMap::new(), of_trials: HashMap::new() }
     }
 
-    /// Makes one check by the active version. The future has to be polled on the guests' threads.
+    /// Runs one probe with the active version. The future must be polled on the guest threads.
     pub(crate) fn look(
         &mut self,
         target: Arc<Target>,
@@ -171,13 +170,15 @@ impl Runner {
         })
     }
 
+    /// Returns the active version of a check.
+    ///
     /// # Errors
-    /// What follows for the check.
+    /// Returns the inconclusive report for the probe.
     fn active(&mut self, checker: &Arc<CheckerSettings>) -> Result<Version, Report> {
         let kind = &checker.kind;
         let check =
             self.prober.plugins.health_check(kind).ok_or_else(|| {
-                could_not_tell("plugin.missing", format!("no health check is called {kind}"))
+                could_not_tell("plugin.missing", format!("unknown health check {kind}"))
             })?;
         let settings = resolve(&mut self.settings, &self.prober.secrets, &check.descriptor(), checker);
         let settings = settings.map_err(|message| could_not_tell("settings.secret", message))?;
@@ -190,7 +191,7 @@ impl Runner {
             Err(why) => return Run::ended(job.id, why),
         };
         let Some(trial) = self.prober.trials.of(&job.checker.kind) else { return Run::alone(active, job) };
-        // That a secret is missing was found when the version was validated, or is said of the active one.
+        // A missing secret was already reported, during validation or for the active version.
         let secrets = &self.prober.secrets;
         let told = resolve(&mut self.of_trials, secrets, &trial.descriptor, &job.checker);
         let Ok(settings) = told else { return Run::alone(active, job) };
@@ -206,8 +207,10 @@ impl Runner {
     }
 }
 
+/// Resolves the secrets in a check's settings, using the cache.
+///
 /// # Errors
-/// What is wrong with a secret, for people.
+/// Returns a message that describes the problem with a secret.
 fn resolve(
     known: &mut Resolved,
     secrets: &Secrets,
@@ -244,7 +247,7 @@ impl Run {
         Self::new(job.id, async move { active.check(&job.target, job.timeout).await.report() })
     }
 
-    /// Its time is what that of a version in canary is compared with.
+    /// Runs the active version and records its latency as the baseline for the candidate.
     fn timed(active: Version, trial: Arc<Trial>, job: ProbeJob) -> Self {
         Self::new(job.id, async move {
             let answer = active.check(&job.target, job.timeout).await;
@@ -255,7 +258,7 @@ impl Run {
         })
     }
 
-    /// The candidate looks at the target at the same time; the report does not wait for it.
+    /// Runs the candidate concurrently with the active version. The report does not wait for it.
     fn shadowed(
         active: Version,
         candidate: Version,
@@ -275,7 +278,7 @@ impl Run {
             {
                 trial.show_spoilt(call).await;
             }
-            // Without the active version's answer there is nothing to compare.
+            // Without the active version's result there is nothing to compare.
             let active: Option<Answer> = heard.await.ok();
             if let Some(call) = answer.call() {
                 trial.judged(&looked_at.target, &call, active.as_ref().and_then(Answer::call).as_ref());
@@ -283,7 +286,7 @@ impl Run {
         };
         let run = Self::new(job.id, async move {
             let answer = active.check(&job.target, job.timeout).await;
-            // The candidate may have been given up.
+            // The candidate may have been rolled back.
             let _ = told.send(answer.clone());
             answer.report()
         });
@@ -291,7 +294,7 @@ impl Run {
         Self { beside: Some(Box::pin(beside)), ..run }
     }
 
-    /// The new version judges, and the former one looks at the target at the same time, to be compared.
+    /// Reports the new version's verdict, and runs the previous version concurrently for comparison.
     fn watched(
         active: Version,
         former: Version,
@@ -305,7 +308,7 @@ impl Run {
             let _permit = permit;
             let ((former, trial), (target, timeout)) = (beside, looked_at);
             let answer = former.check(&target, timeout).await;
-            // Where the new version had no answer, the former one is asked for the report, and counted there.
+            // If the new version failed, the report calls the previous version itself and counts it there.
             let active: Option<Answer> = heard.await.ok();
             if let (Some(active), Some(former)) = (active.as_ref().and_then(Answer::call), answer.call()) {
                 trial.watched(&target, &active, &former);
@@ -315,7 +318,7 @@ impl Run {
             let tried = active.check(&job.target, job.timeout).await;
             let Some(call) = tried.call() else { return tried.report() };
             if trial.counts(&call) {
-                // The former version may have been given up.
+                // The shadow call may have been dropped.
                 let _ = told.send(tried.clone());
                 return tried.report();
             }
@@ -327,7 +330,8 @@ impl Run {
         Self { beside: Some(Box::pin(beside)), ..run }
     }
 
-    /// The candidate judges, and where its verdict is not worth enough the other version does, in a time of its own.
+    /// Runs the candidate. If its verdict does not count on its own, runs the other version with a fresh
+    /// timeout.
     fn by_turns(candidate: Version, other: Version, trial: Arc<Trial>, job: ProbeJob) -> Self {
         Self::new(job.id, async move {
             let tried = candidate.check(&job.target, job.timeout).await;
@@ -343,18 +347,19 @@ impl Run {
     }
 }
 
-/// A panic of the host's own functions is no word on the target, and no reason to end the node.
+/// Turns a panic in a host function into an inconclusive report. It says nothing about the target and must
+/// not stop the node.
 async fn guarded(report: impl Future<Output = Report>) -> Report {
-    let panicked = |_| could_not_tell("plugin.trap", "the host's own function failed".to_owned());
+    let panicked = |_| could_not_tell("plugin.trap", "a host function panicked".to_owned());
     AssertUnwindSafe(report).catch_unwind().await.unwrap_or_else(panicked)
 }
 
-/// How the call of one version ended.
+/// The outcome of calling one version.
 #[derive(Clone)]
 enum Answer {
-    /// it was not called: the target has no address
+    /// Not called, because the target has no usable address.
     Unreached(Verdict, Millis),
-    /// it was
+    /// The result and duration of the call.
     Called(Result<Verdict, PluginError>, Duration),
 }
 
@@ -378,7 +383,7 @@ impl Answer {
             Self::Called(result, took) => {
                 let took = Millis(u64::try_from(took.as_millis()).unwrap_or(u64::MAX));
                 let verdict = result.unwrap_or_else(|error| {
-                    tracing::debug!(error = &error as &dyn std::error::Error, "a check could not be made");
+                    tracing::debug!(error = &error as &dyn std::error::Error, "health check call failed");
                     Verdict::of_host(Outcome::Inconclusive, error.code(), error.to_string())
                 });
                 Report { verdict, took }
@@ -388,8 +393,10 @@ impl Answer {
 }
 
 impl Version {
+    /// Builds the plugin call for `target`.
+    ///
     /// # Errors
-    /// The verdict on a target that has no address.
+    /// Returns the verdict for a target without a usable address.
     async fn call(&self, target: &Arc<Target>, timeout: Millis) -> Result<CheckCall, Verdict> {
         let deadline = Duration::from_millis(timeout.0);
         let reach = reach(&target.address, target.port, deadline, Some(&self.targets)).await?;
@@ -408,12 +415,14 @@ impl Version {
     }
 }
 
-/// The address to connect to. A host name is resolved here, so that the plugin cannot choose another one, and the first
-/// of its addresses that may be dialled is the one. Without `targets` all may: somebody named the target by hand.
+/// Returns the first allowed address of a target.
+///
+/// Host names are resolved here so that the plugin cannot choose another address. Without `targets` (for a
+/// manually specified target), all addresses are allowed.
 ///
 /// # Errors
-/// The verdict on what leads nowhere: failed when a name does not exist, inconclusive when nobody answered or nothing of
-/// what was found may be dialled.
+/// Returns a failed verdict if the name does not exist, and an inconclusive one if the resolver fails or no
+/// address is allowed.
 pub async fn reach(
     address: &str,
     port: u16,
@@ -427,13 +436,15 @@ pub async fn reach(
         Ok(Ok(found)) => return first_allowed(&found, targets).map(|ip| SocketAddr::new(ip, port)),
         Ok(Err(ResolveError::Missing(why))) => (Outcome::Failed, "host.unresolved", why),
         Ok(Err(ResolveError::Unknown(why))) => (Outcome::Inconclusive, "host.resolver-failed", why),
-        Err(_) => (Outcome::Inconclusive, "host.resolver-timeout", "no answer in time".to_owned()),
+        Err(_) => (Outcome::Inconclusive, "host.resolver-timeout", "timed out".to_owned()),
     };
     Err(Verdict::of_host(outcome, code, format!("the name {address} cannot be resolved: {why}")))
 }
 
+/// Returns the first address that `targets` allows.
+///
 /// # Errors
-/// The verdict that says what is wrong with the first one.
+/// Returns a verdict that explains why the first address is denied.
 fn first_allowed(found: &[IpAddr], targets: Option<&Targets>) -> Result<IpAddr, Verdict> {
     let judge = |ip: &IpAddr| targets.map_or(Ok(()), |targets| targets.judge(*ip));
     let allowed = found.iter().find(|ip| judge(ip).is_ok());
@@ -491,7 +502,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_name_that_does_not_exist_is_a_soft_failure_and_never_a_hard_one() {
-        // a label too long for DNS: no server is asked
+        // The label is too long for DNS, so no query is sent.
         let name = format!("{}.invalid", "x".repeat(64));
         let verdict = reach(&name, 80, Duration::from_secs(5), None).await.unwrap_err();
         assert!(matches!(verdict.outcome, Outcome::Failed | Outcome::Inconclusive), "{verdict:?}");

@@ -1,7 +1,7 @@
-//! ServiceInfo and instances as JSON: what lists answer and what UDP pushes carry.
+//! JSON encoding of ServiceInfo and instances, for responses and pushes.
 //!
-//! The hosts of a service are encoded once per snapshot and shared; around them goes a small head that is fresh
-//! in every reply, because clients drop a list whose `lastRefTime` is older than the one they hold.
+//! The hosts are encoded once per snapshot and shared. The small head is written for every response, because
+//! clients drop a list whose `lastRefTime` is older than the one they hold.
 
 use bytes::Bytes;
 use muster_core::instance::{Instance, KEY_ID_GENERATOR, Metadata};
@@ -11,10 +11,10 @@ use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
 use std::sync::Arc;
 
-/// Generator of instance ids of those that name none. Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
+/// Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
 const SIMPLE: &str = "simple";
 
-/// One instance as clients read it, with the synonyms of all generations.
+/// An instance with the field names of all client generations.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Host<'a> {
@@ -70,11 +70,11 @@ fn generator(metadata: &Metadata) -> Option<&str> {
 
 /// Instances of one service as a JSON array.
 pub struct Hosts<'a> {
-    /// the service
+    /// The service.
     pub service: &'a ServiceKey,
-    /// the instances, in the order they are written
+    /// The instances, in the order they are written.
     pub instances: &'a [Arc<Instance>],
-    /// too few are healthy: show all as healthy
+    /// Report all as healthy, because the protection threshold was reached.
     pub all_healthy: bool,
 }
 
@@ -88,12 +88,12 @@ impl Serialize for Hosts<'_> {
     }
 }
 
-/// `[…]}`: the hosts and the end of the ServiceInfo that they end.
+/// Encodes `[…]}`: the hosts and the closing brace of the ServiceInfo.
 pub fn hosts(service: &ServiceKey, instances: &[Arc<Instance>], all_healthy: bool) -> Bytes {
     let mut encoded = Vec::with_capacity(64 + instances.len() * 420);
     let hosts = Hosts { service, instances, all_healthy };
     if serde_json::to_writer(&mut encoded, &hosts).is_err() {
-        // Numbers, text and string keys always encode; a half-written list must never leave.
+        // Encoding cannot fail, but a partial list must never be sent.
         return no_hosts();
     }
     encoded.push(b'}');
@@ -105,38 +105,38 @@ pub fn no_hosts() -> Bytes {
     Bytes::from_static(b"[]}")
 }
 
-/// The hosts that `query` asks for, as [`hosts`] writes them, and whether the threshold was reached.
+/// Encodes the result of `query` like [`hosts`], and returns whether the protection threshold was reached.
 pub fn queried(snapshot: &ServiceSnapshot, query: &Query<'_>) -> (Bytes, bool) {
     let selected = snapshot.select(query);
     (hosts(&snapshot.key, &selected.instances, selected.protected), selected.protected)
 }
 
-/// What a ServiceInfo says beside its hosts.
+/// The fields of a ServiceInfo other than its hosts.
 pub struct Head<'a> {
-    /// the service
+    /// The service.
     pub service: &'a ServiceKey,
-    /// the clusters that were asked for
+    /// The requested service clusters.
     pub clusters: &'a str,
-    /// how long a client may believe the list, ms
+    /// How long a client may cache the list, in milliseconds.
     pub cache_millis: u64,
-    /// time of this reply
+    /// Time of this reply.
     pub last_ref_time: Millis,
-    /// whether the protection threshold was reached
+    /// Whether the protection threshold was reached.
     pub protected: bool,
 }
 
 impl Head<'_> {
-    /// Writes `{"name":…,"hosts":`; what [`hosts`] writes follows. Pushes by UDP leave `groupName` out.
+    /// Writes `{"name":…,"hosts":`, to be followed by [`hosts`]. UDP pushes omit `groupName`.
     pub fn write(&self, with_group: bool, out: &mut Vec<u8>) {
         self.write_named(self.service.as_grouped(), with_group, out);
     }
 
-    /// As [`Head::write`], with the bare name that gRPC clients want (N022).
+    /// Like [`ServiceInfoHead::write`], with the bare name that gRPC clients expect (N022).
     pub fn write_bare(&self, out: &mut Vec<u8>) {
         self.write_named(self.service.name(), true, out);
     }
 
-    /// By hand and not through a struct: this is most of the work of answering a query.
+    /// Written by hand, because this is most of the cost of a query.
     fn write_named(&self, name: &str, with_group: bool, out: &mut Vec<u8>) {
         text(out, b"{\"name\":", name);
         if with_group {
@@ -152,7 +152,7 @@ impl Head<'_> {
     }
 }
 
-/// The answer to a beat. By hand, as a head is: a struct has its names searched for what to escape each time.
+/// Encodes the response to a heartbeat by hand, because serde would scan the keys for escapes each time.
 pub(crate) fn beat(interval: Millis, code: u32, is_light_enabled: bool) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     field(&mut out, b"{\"clientBeatInterval\":", &interval);
@@ -162,7 +162,7 @@ pub(crate) fn beat(interval: Millis, code: u32, is_light_enabled: bool) -> Vec<u
     out
 }
 
-/// A [`field`] of text. Names hardly ever have something to escape, which is seen without a branch for each letter.
+/// Writes a string field. Names rarely need escaping, which a branchless scan detects.
 #[inline(always)]
 fn text(out: &mut Vec<u8>, key: &[u8], value: &str) {
     if value.bytes().fold(false, |found, byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
@@ -174,13 +174,13 @@ fn text(out: &mut Vec<u8>, key: &[u8], value: &str) {
     out.push(b'"');
 }
 
-/// A key with everything before it, and its value.
-#[inline(always)] // a key of known length is copied without a call
+/// Writes a pre-encoded key and a value.
+#[inline(always)] // Lets the compiler copy a key of known length without a call.
 fn field<T: Serialize + ?Sized>(out: &mut Vec<u8>, key: &[u8], value: &T) {
     out.extend_from_slice(key);
     let start = out.len();
     if serde_json::to_writer(&mut *out, value).is_err() {
-        // Text and numbers always encode; the whole stays valid JSON all the same.
+        // Encoding cannot fail, but keep the output valid anyway.
         out.truncate(start);
         out.extend_from_slice(b"null");
     }

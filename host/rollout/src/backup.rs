@@ -1,4 +1,4 @@
-//! Installed versions into a backup, and out of it: all files of `DATA/plugins`, the list of what is wanted last.
+//! Backup and restore of installed plugins: all files in `DATA/plugins`, the index last.
 
 use crate::file_transfer::digest_in;
 use crate::plugins::KeptError;
@@ -12,15 +12,15 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// Bytes of a file in one piece.
+/// Maximum size of one chunk.
 const PIECE: usize = 512 << 10;
-/// How often the list is read again, when a version that it names has just been replaced.
+/// How often the index is read if versions are replaced during the backup.
 const TRIES: usize = 5;
 
-/// Why the installed versions are not in a backup.
+/// Error returned when installed plugins cannot be backed up.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
-    /// They cannot be read.
+    /// The plugin store cannot be read.
     #[error(transparent)]
     Kept(#[from] KeptError),
     /// The backup cannot be written.
@@ -29,10 +29,11 @@ pub enum CopyError {
 }
 
 impl Files {
-    /// Hands over what a start needs of this folder. Blocks for as long as the disk does, and `take`.
+    /// Passes the files that a node needs at startup to `sink`. Blocks on the disk and on `sink`.
     ///
     /// # Errors
-    /// [`CopyError`]; [`KeptError::Missing`] where an active version has lost its files.
+    /// Returns a [`PluginBackupError`], with [`PluginStoreError::Missing`] if the files of an active version
+    /// are missing.
     pub fn copy(&self, take: &mut dyn FnMut(&Piece) -> io::Result<()>) -> Result<(), CopyError> {
         let data_dir = self.0.parent().unwrap_or(Path::new("."));
         let mut copied = BTreeSet::new();
@@ -46,7 +47,8 @@ impl Files {
                     copied.insert(name);
                 }
             }
-            // A version on its way may not be here yet. Without an active one the new node would not start.
+            // A candidate's files may not have arrived yet, but a restored node cannot start without the
+            // active ones.
             let active = kept.all().filter_map(|(_, entry)| entry.active.as_ref());
             let missing = active.flat_map(files_of).find(|name| !copied.contains(name));
             match missing {
@@ -58,14 +60,14 @@ impl Files {
                     let (path, wanted) = (self.0.join(name), self.0.join(WANTED));
                     return Err(KeptError::Missing { path, wanted }.into());
                 }
-                // It has just been replaced, and so has the list.
+                // The version was just replaced; read the index again.
                 Some(_) => {}
             }
         }
         Ok(())
     }
 
-    /// Whether it was there.
+    /// Exports one file. Returns whether it exists.
     fn copy_one(
         &self,
         name: &str,
@@ -82,7 +84,7 @@ impl Files {
 
 fn copy(name: &str, bytes: &[u8], take: &mut dyn FnMut(&Piece) -> io::Result<()>) -> io::Result<()> {
     let mut from = 0;
-    // an empty file has a piece, too
+    // An empty file still has one chunk.
     for part in bytes.chunks(PIECE).chain(bytes.is_empty().then_some(&[][..])) {
         let name = format!("{FOLDER}/{name}");
         take(&Piece { name, from, size: bytes.len() as u64, base64: BASE64_STANDARD.encode(part) })?;
@@ -91,13 +93,13 @@ fn copy(name: &str, bytes: &[u8], take: &mut dyn FnMut(&Piece) -> io::Result<()>
     Ok(())
 }
 
-/// Files that come out of a backup, into the data directory of a new node.
+/// Restores plugin files from a backup into the data directory of a new node.
 #[derive(Debug)]
 pub struct Copied {
     folder: PathBuf,
-    /// the file that is not complete
+    /// The file being written.
     open: Option<Open>,
-    /// how many are complete
+    /// Number of complete files.
     pub files: u64,
 }
 
@@ -111,26 +113,26 @@ struct Open {
 }
 
 impl Copied {
-    /// Nothing is written yet.
+    /// Creates the restore. Writes nothing yet.
     pub fn new(data_dir: &Path) -> Self {
         Self { folder: data_dir.join(FOLDER), open: None, files: 0 }
     }
 
-    /// Writes the next part.
+    /// Writes the next chunk.
     ///
     /// # Errors
-    /// Also for a file that is not one of an installed version, and one whose parts do not fit together.
+    /// Fails on I/O errors, unknown file names and inconsistent chunks.
     pub fn take(&mut self, piece: &Piece) -> io::Result<()> {
         let wrong = |why: &str| io::Error::new(ErrorKind::InvalidData, format!("{}: {why}", piece.name));
         let name = piece.name.strip_prefix(FOLDER).and_then(|name| name.strip_prefix('/'));
         let known = |name: &&str| *name == WANTED || digest_in(name).is_some();
-        let name = name.filter(known).ok_or_else(|| wrong("this release knows no such file"))?;
+        let name = name.filter(known).ok_or_else(|| wrong("this release does not know this file"))?;
         let mut open = match self.open.take() {
             Some(open) => open,
             None => self.begin(name, piece.size)?,
         };
         if open.name != name || open.at != piece.from || open.size != piece.size {
-            return Err(wrong("a part of it is missing"));
+            return Err(wrong("a chunk is missing"));
         }
         let bytes = BASE64_STANDARD.decode(&piece.base64).map_err(|error| wrong(&error.to_string()))?;
         open.file.write_all(&bytes)?;
@@ -142,7 +144,7 @@ impl Copied {
         }
         let digest = format!("{:x}", open.digest.finalize());
         if open.at > open.size || digest_in(name).is_some_and(|wanted| wanted != digest) {
-            return Err(wrong("it is not what its name says"));
+            return Err(wrong("content does not match the digest in its name"));
         }
         self.files += 1;
         open.file.sync_all()
@@ -154,15 +156,15 @@ impl Copied {
         Ok(Open { name: name.to_owned(), file, digest: Sha256::new(), at: 0, size })
     }
 
-    /// All parts were there.
+    /// Finishes the restore after the last chunk.
     ///
     /// # Errors
-    /// The last file is not complete, or the folder cannot be synced.
+    /// The last file is incomplete, or the directory cannot be synced.
     pub fn complete(&mut self) -> io::Result<()> {
         if let Some(open) = &self.open {
             return Err(io::Error::new(
                 ErrorKind::InvalidData,
-                format!("{FOLDER}/{}: its end is missing", open.name),
+                format!("{FOLDER}/{}: file is truncated", open.name),
             ));
         }
         if self.files == 0 {
@@ -180,7 +182,7 @@ mod tests {
     use muster_core::plugin::PluginKind;
     use muster_trust as trust;
 
-    /// A folder with a version that is active, in three parts, and one on its way whose files are not there yet.
+    /// Creates a store with an active version of three chunks and a candidate whose files are missing.
     fn installed(data: &Path) -> Vec<Piece> {
         let mut kept = Kept::load(data).unwrap();
         let wasm = vec![7; 2 * PIECE + 10];
@@ -242,15 +244,15 @@ mod tests {
         let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let pieces = installed(old.path());
         let refused = |pieces: &[Piece]| put(new.path(), pieces).unwrap_err().to_string();
-        assert!(refused(&pieces[..2]).contains("its end is missing"));
-        assert!(refused(&[pieces[0].clone(), pieces[2].clone()]).contains("a part of it is missing"));
-        assert!(refused(&pieces[1..]).contains("a part of it is missing"));
+        assert!(refused(&pieces[..2]).contains("file is truncated"));
+        assert!(refused(&[pieces[0].clone(), pieces[2].clone()]).contains("a chunk is missing"));
+        assert!(refused(&pieces[1..]).contains("a chunk is missing"));
         for name in ["muster.redb", "plugins/../muster.redb", "plugins/x.wasm", "/etc/passwd"] {
             let other = Piece { name: name.into(), ..pieces[4].clone() };
-            assert!(refused(&[other]).contains("knows no such file"), "{name}");
+            assert!(refused(&[other]).contains("does not know this file"), "{name}");
         }
         let mut changed = pieces[3].clone();
         changed.base64 = BASE64_STANDARD.encode(vec![b'x'; changed.size as usize]);
-        assert!(refused(&[changed]).contains("not what its name says"));
+        assert!(refused(&[changed]).contains("does not match the digest"));
     }
 }

@@ -1,4 +1,4 @@
-//! One plugin with a version on its way: its steps, and what was counted.
+//! Rollout state of one plugin: its candidate, preparation steps and statistics.
 
 use crate::comparison::Trial;
 use crate::history::{Event, Stories};
@@ -10,28 +10,28 @@ use muster_core::rollout::{Digests, Push, Rollout, Seen, Stage};
 use muster_wasm::{Counters, PluginVersion};
 use std::sync::Arc;
 
-/// Versions that were given up whose stories are kept.
+/// Maximum number of rolled-back versions retained per plugin.
 const GIVEN_UP: usize = 8;
 
-/// What the task keeps of a plugin beside what is stored.
+/// The in-memory rollout state of a plugin.
 #[derive(Debug, Default)]
 pub(crate) struct Plugin {
     pub(crate) candidate: Option<Candidate>,
-    /// the version before the active one, as long as this process has had it
+    /// The previous version, if this process has compiled it.
     pub(crate) previous: Option<PluginVersion>,
-    /// the versions that were given up, each once, the last one at the end
+    /// Rolled-back versions, without duplicates, most recent last.
     given_up: Vec<Failed>,
     pub(crate) stories: Stories,
-    /// the version that was given up here, by its serial, and why: said until all members have heard it
+    /// Serial and reason of a version rejected on this node. Proposed until the withdrawal is committed.
     pub(crate) refused: Option<(u64, String)>,
-    /// the version that all members made active and that this node cannot use, by its serial
+    /// Serial of a version that the cluster activated but this node cannot use.
     pub(crate) missed: Option<u64>,
-    /// at the last look the candidate was ready on every member that is alive
+    /// Whether the candidate was ready on every live member at the last check.
     pub(crate) unanimous: bool,
 }
 
 impl Plugin {
-    /// A version is given up: its story is kept, and no older one of it.
+    /// Records a rollback, replacing any earlier one of the same version.
     pub(crate) fn gave_up(&mut self, date: Millis, failed: Failed) {
         self.tries_again(&failed.digests);
         self.stories.tell(&failed.digests, date, Event::from(&failed));
@@ -41,7 +41,7 @@ impl Plugin {
         }
     }
 
-    /// The version has another story now.
+    /// Forgets the rollback of a version that is tried again.
     pub(crate) fn tries_again(&mut self, version: &Digests) {
         self.given_up.retain(|one| one.digests != *version);
     }
@@ -51,38 +51,38 @@ impl Plugin {
     }
 }
 
-/// Who decides about a version on its way.
+/// Who decides on a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bond {
-    /// this node alone
+    /// This node alone.
     Own,
-    /// all members; by its serial
+    /// All members. Holds the rollout's serial.
     Agreed(u64),
-    /// all members did, while this node was away; by its serial
+    /// The cluster decided while this node was offline. Holds the rollout's serial.
     Behind(u64),
 }
 
-/// A version on its way.
+/// A version that is being rolled out.
 #[derive(Debug)]
 pub(crate) struct Candidate {
-    /// tells the steps of this one from those of one before it
+    /// Distinguishes this candidate's steps from those of earlier ones.
     pub(crate) serial: u64,
     pub(crate) digests: Digests,
     pub(crate) origin: Origin,
     pub(crate) bond: Bond,
-    /// how far an operator has pushed it
+    /// How far an operator has promoted it.
     pub(crate) pushed: Push,
-    /// no member that is reached has its files
+    /// Whether no reachable member has its files.
     pub(crate) lacking: bool,
     pub(crate) rollout: Rollout,
     pub(crate) version: Option<PluginVersion>,
     pub(crate) trial: Option<Arc<Trial>>,
-    /// what it had done when it became active
+    /// Its counters at activation.
     pub(crate) before: Counters,
 }
 
 impl Candidate {
-    /// Its serial, while it is on its way on all members.
+    /// Returns the serial while the candidate is in a cluster rollout and not yet active.
     pub(crate) fn agreed(&self) -> Option<u64> {
         match self.bond {
             Bond::Agreed(serial) if self.rollout.stage() != Stage::Probation => Some(serial),
@@ -90,7 +90,7 @@ impl Candidate {
         }
     }
 
-    /// What was counted since the stage began.
+    /// Returns the statistics of the current stage.
     pub(crate) fn seen(&self) -> Seen {
         match (&self.trial, &self.version) {
             (Some(trial), _) => trial.seen(),
@@ -114,7 +114,8 @@ impl Candidate {
     }
 }
 
-/// What an active version did since it became that. What a lookup says of its source is no fault of its own.
+/// Returns the statistics of a version since its activation. Errors that a lookup reports about its source
+/// are not its own faults.
 fn since(kind: PluginKind, before: &Counters, now: &Counters) -> Seen {
     let count = |code: &str| {
         let of = |counters: &Counters| counters.faults.get(code).copied().unwrap_or(0);
@@ -146,6 +147,6 @@ mod tests {
         let now = Counters { calls: 30, faults, ..Counters::default() };
         let seen = since(PluginKind::HealthCheck, &before, &now);
         assert_eq!((seen.traps, seen.deadlines, seen.faults, seen.answers), (1, 1, 4, 14));
-        assert_eq!(since(PluginKind::MemberLookup, &before, &now).faults, 0, "its source may be away");
+        assert_eq!(since(PluginKind::MemberLookup, &before, &now).faults, 0, "its source may be unavailable");
     }
 }

@@ -1,5 +1,5 @@
-//! A candidate that is called for targets, and the version that it is compared with: on which, and what comes of it. Read
-//! by every probe without a lock.
+//! Trials compare a candidate with another version on real probes: routing and statistics. Every probe reads
+//! them without a lock.
 
 use arc_swap::{ArcSwap, Guard};
 use muster_core::plugin::{Descriptor, Outcome, Target};
@@ -11,15 +11,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Calls of one candidate in shadow at a time. What is more is not run: nobody waits for it.
+/// Maximum number of concurrent shadow calls per candidate. Further ones are skipped.
 const SHADOWS: usize = 64;
 
-/// All candidates that are called, by the name of their plugin.
+/// The running trials, by plugin name.
 #[derive(Clone, Debug, Default)]
 pub struct Trials(Arc<ArcSwap<BTreeMap<String, Arc<Trial>>>>);
 
 impl Trials {
-    /// That of the plugin `name`; there is none most of the time.
+    /// Returns the trial of the plugin `name`. Usually there is none.
     pub fn of(&self, name: &str) -> Option<Arc<Trial>> {
         let all: Guard<_> = self.0.load();
         if all.is_empty() { None } else { all.get(name).cloned() }
@@ -35,21 +35,21 @@ impl Trials {
     }
 }
 
-/// What a candidate does for one probe.
+/// The candidate's role in one probe.
 pub enum Lane {
-    /// nothing
+    /// It is not called.
     Active,
-    /// it runs beside the active version
+    /// It runs alongside the active version.
     Shadow(OwnedSemaphorePermit),
-    /// it judges
+    /// It decides the verdict.
     Canary,
-    /// it is the active version, and judges
+    /// It is the active version and decides the verdict.
     Probation,
-    /// the same, and the former version runs beside it
+    /// Like `Probation`, with the previous version running alongside.
     Watched(OwnedSemaphorePermit),
 }
 
-/// A call, as far as it is counted.
+/// The parts of a call that are counted.
 pub struct Call<'a> {
     /// The outcome, or the fault of the plugin.
     pub result: Result<Outcome, &'a PluginError>,
@@ -62,8 +62,8 @@ impl Call<'_> {
         self.result.ok()
     }
 
-    /// Whether the version has no answer for this target. One that had no place, or that an operator called off, could have
-    /// one.
+    /// Returns whether the version failed on this target. Overload, an operator's quarantine and shutdown do
+    /// not count.
     fn is_without_answer(&self) -> bool {
         use PluginError::{CalledOff, Overloaded, Stopped};
         self.result
@@ -71,7 +71,8 @@ impl Call<'_> {
     }
 }
 
-/// Whether an end without an answer speaks against the version. Silence of a third party is compared instead.
+/// Returns whether an error counts against the version. Timeouts of third-party endpoints are compared
+/// instead.
 fn speaks_against(error: &PluginError) -> bool {
     use PluginError::{CalledOff, EndpointTimedOut, Overloaded, Quarantined, Stopped};
     !matches!(
@@ -80,9 +81,9 @@ fn speaks_against(error: &PluginError) -> bool {
     )
 }
 
-/// One candidate in one stage.
+/// The trial of one candidate in one stage.
 pub struct Trial {
-    /// the version that is not active: the candidate, or the former one while the candidate is on probation
+    /// The inactive version: the candidate, or the previous version during probation.
     pub check: HealthCheck,
     /// The descriptor of that version.
     pub descriptor: Arc<Descriptor>,
@@ -99,7 +100,7 @@ pub struct Trial {
     times: Meter,
     active_times: Meter,
     example: OnceLock<String>,
-    /// a target that passed is being shown to it as it would be if it were ill
+    /// Whether a fault-injection test is running.
     showing: AtomicBool,
     has_passed: AtomicBool,
     was_shown: AtomicBool,
@@ -141,8 +142,10 @@ impl Trial {
         }
     }
 
-    /// What it does for the next probe of `target`. `is_called_off`: whether an operator wants no instance to turn by
-    /// this plugin. `has_room`: whether calls that nobody waits for may begin.
+    /// Returns the candidate's role in the next probe of `target`.
+    ///
+    /// `is_disabled`: an operator has quarantined the plugin, so it must cause no health transitions.
+    /// `has_capacity`: whether shadow calls may start.
     pub fn lane(&self, target: &Target, is_called_off: bool, has_room: impl Fn() -> bool) -> Lane {
         let place = || self.shadows.clone().try_acquire_owned().ok().filter(|_| has_room());
         let beside = || place().map_or(Lane::Active, Lane::Shadow);
@@ -156,42 +159,44 @@ impl Trial {
         }
     }
 
-    /// Spreads the share evenly over the probes, and over time over all targets.
+    /// Samples the shadow share evenly across probes, and over time across all targets.
     fn is_next(&self) -> bool {
         let nth = self.probes.fetch_add(1, Ordering::Relaxed) % 1_000_000;
         nth * self.shadow_share / 1000 != (nth + 1) * self.shadow_share / 1000
     }
 
-    /// Whether the other version need not be asked. Who called the active one off meant the former one, too.
+    /// Returns whether the other version need not be called. An operator's quarantine also covers the
+    /// previous version.
     pub fn counts(&self, candidate: &Call<'_>) -> bool {
         let is_called_off = matches!(candidate.result, Err(PluginError::CalledOff { .. }));
         is_called_off || worth(self.stage, candidate.outcome()) == Worth::Counts
     }
 
-    /// The candidate was called for a target, and the other version, unless the candidate's verdict counted by itself.
+    /// Records the candidate's call and, unless its verdict was sufficient, that of the other version.
     ///
-    /// Where neither has an answer, that speaks against the target or its settings: no service keeps a version away from
-    /// the others by breaking every one.
+    /// If both fail, the target or its settings are at fault. This keeps one service that breaks every
+    /// version from blocking a rollout.
     pub fn judged(&self, target: &Target, candidate: &Call<'_>, other: Option<&Call<'_>>) {
         self.count(candidate, other);
-        // On probation the former version is asked where there was no answer: there is nothing to compare.
+        // During probation the previous version is called only after a failure, so there is nothing to
+        // compare.
         if let Some(active) = other.filter(|_| self.stage != Stage::Probation) {
             self.compare(target, candidate, active);
         }
     }
 
-    /// The candidate is the active version and judged a target, which the former one looked at beside it.
+    /// Records a probe during probation, with the previous version's concurrent call.
     pub fn watched(&self, target: &Target, candidate: &Call<'_>, former: &Call<'_>) {
         self.count(candidate, Some(former));
         self.compare(target, candidate, former);
     }
 
-    /// Whether no target that it passed was shown to it as it would be if it were ill.
+    /// Returns whether the fault-injection test is still outstanding.
     pub fn is_unshown(&self) -> bool {
         !self.was_shown.load(Ordering::Relaxed) && !self.was_fooled.load(Ordering::Relaxed)
     }
 
-    /// Has the candidate meet a target that it passed as it would be if it were ill, once.
+    /// Repeats a passed probe with injected faults to check that the candidate detects them. Runs once.
     pub async fn show_spoilt(&self, call: CheckCall) {
         if self.showing.swap(true, Ordering::AcqRel) {
             return;
@@ -252,14 +257,14 @@ impl Trial {
         }
     }
 
-    /// The active version was called: what the candidate's times are compared with.
+    /// Records the active version's latency as the baseline for the candidate.
     pub fn active_took(&self, active: &Call<'_>) {
         if active.result.is_ok() {
             self.active_times.answered(active.took);
         }
     }
 
-    /// What was counted so far.
+    /// Returns the statistics so far.
     pub(crate) fn seen(&self) -> Seen {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Seen {
@@ -276,7 +281,7 @@ impl Trial {
         }
     }
 
-    /// The first thing that spoke against it.
+    /// Returns the first failure or disagreement.
     pub(crate) fn example(&self) -> Option<&str> {
         self.example.get().map(String::as_str)
     }

@@ -1,4 +1,4 @@
-//! What all members have agreed on about the versions of plugins, as far as this node has seen the log.
+//! The desired plugin state of the cluster, as far as this node has applied the Raft log.
 
 use crate::plugins::Identity;
 use arc_swap::ArcSwap;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The rows, written by the naming loop in the order of the log. Cheap to clone.
+/// The replicated plugin rows, written by the naming loop in log order. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Agreed(Arc<Inner>);
 
@@ -21,7 +21,7 @@ struct Inner {
 }
 
 impl Agreed {
-    /// Takes a row over.
+    /// Inserts or replaces a row.
     pub fn put(&self, whom: Identity, wanted: Wanted) {
         let mut rows = BTreeMap::clone(&self.0.rows.load());
         rows.insert(whom, Arc::new(wanted));
@@ -29,13 +29,13 @@ impl Agreed {
         self.0.changed.notify_one();
     }
 
-    /// Takes over what filters are told of subscribers.
+    /// Replaces the subscriber labels.
     pub fn label(&self, labels: Labels) {
         self.0.labels.store(Arc::new(labels));
         self.0.changed.notify_one();
     }
 
-    /// What filters are told of subscribers on all members, by their network.
+    /// Returns the cluster-wide subscriber labels, by network.
     pub fn labels(&self) -> Arc<Labels> {
         self.0.labels.load_full()
     }
@@ -50,7 +50,7 @@ impl Agreed {
         self.0.rows.load_full()
     }
 
-    /// What push filters are bound to, in the order of their names.
+    /// Returns the bindings of all push filters, sorted by plugin name.
     pub fn bound(&self) -> Vec<(String, Bound)> {
         let rows = self.all();
         let filters = rows.iter().filter(|((kind, _), _)| *kind == PluginKind::PushFilter);
@@ -59,7 +59,7 @@ impl Agreed {
             .collect()
     }
 
-    /// Waits until a row changed since this was asked last. For one task.
+    /// Waits until a row has changed since the last call. Supports only one waiting task.
     pub(crate) async fn changed(&self) {
         self.0.changed.notified().await;
     }

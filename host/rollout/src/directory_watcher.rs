@@ -1,4 +1,4 @@
-//! `plugins.directory` while the node runs: files that are new or other than before, once they are complete.
+//! Watches `plugins.directory` for new and changed files.
 
 use crate::package::Package;
 use crate::plugins::{Identity, PluginsError};
@@ -8,13 +8,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// Between two looks. A file that is the same at two looks is complete, so a new one is noticed within two of them.
+/// Interval between scans. A file that is unchanged between two scans counts as complete, so a new one is
+/// noticed within two intervals.
 pub(crate) const LOOK: Duration = Duration::from_millis(700);
 
-/// Size and time of change of a component, its manifest and its signatures, where they are there.
+/// Size and modification time of a component, its manifest and its signature file, where they exist.
 type Signature = [Option<(u64, Option<SystemTime>)>; 3];
 
-/// What was seen in the folder.
+/// Tracks the files in the plugin directory.
 #[derive(Debug)]
 pub(crate) struct Folder {
     path: PathBuf,
@@ -24,9 +25,9 @@ pub(crate) struct Folder {
 #[derive(Debug)]
 struct Seen {
     signature: Signature,
-    /// it was read with this signature
+    /// Whether the file has been read since it last changed.
     read: bool,
-    /// what it was then, if it could be used
+    /// The version it contained, if it was usable.
     version: Option<(Identity, Digests)>,
 }
 
@@ -35,8 +36,7 @@ impl Folder {
         Self { path: path.to_owned(), seen: BTreeMap::new() }
     }
 
-    /// Everything that is complete and was not read before, or why it cannot be read. Blocks for as long as the disk
-    /// does.
+    /// Reads the complete files that are new or changed. Blocks on the disk.
     pub(crate) fn look(&mut self) -> Vec<Result<Package, PluginsError>> {
         let Ok(entries) = fs::read_dir(&self.path) else { return Vec::new() };
         let mut now = BTreeMap::new();
@@ -65,7 +65,7 @@ impl Folder {
         found
     }
 
-    /// The file that holds this version, if it is another one than `path`.
+    /// Returns a file other than `path` that contains this version.
     pub(crate) fn other(&self, path: &Path, whom: &Identity, version: &Digests) -> Option<&Path> {
         let is_it =
             |seen: &Seen| seen.version.as_ref().is_some_and(|(name, of)| (name, of) == (whom, version));

@@ -6,83 +6,83 @@ use muster_core::rollout::NotNow;
 use muster_protocols::http::{ApiError, codes};
 use muster_trust::TrustError;
 
-/// Why a command is not carried out.
+/// Error returned when a rollout command fails.
 #[derive(Debug, thiserror::Error)]
 pub enum RolloutError {
     /// There is no such plugin.
     #[error("there is no plugin {name:?}{}; `muster plugin status` lists all", of(*kind))]
     Unknown {
-        /// as it was given
+        /// The requested name.
         name: String,
-        /// as it was given
+        /// The requested kind.
         kind: Option<PluginKind>,
     },
-    /// There is one of this name of two kinds.
-    #[error("plugins of several kinds are called {name:?}: say which with --kind (kind=...)")]
+    /// Plugins of several kinds have this name.
+    #[error("plugins of several kinds are named {name:?}; select one with --kind (kind=...)")]
     Ambiguous {
-        /// the name
+        /// The name.
         name: String,
     },
-    /// There is no version on its way.
-    #[error("{name} has no version on its way; `muster plugin install FILE` brings one")]
+    /// The plugin has no candidate.
+    #[error("{name} has no candidate version; install one with `muster plugin install FILE`")]
     NoCandidate {
-        /// the plugin
+        /// Plugin name.
         name: String,
     },
-    /// The version on its way cannot be moved.
+    /// The candidate cannot be promoted in its current stage.
     #[error("{name}: {source}")]
     NotNow {
-        /// the plugin
+        /// Plugin name.
         name: String,
-        /// why
+        /// The cause.
         #[source]
         source: NotNow,
     },
-    /// There is nothing to go back to.
-    #[error("{name} has no previous version; `muster plugin quarantine {name}` stops it from being called")]
+    /// There is no version to roll back to.
+    #[error("{name} has no previous version; to disable it, run `muster plugin quarantine {name}`")]
     NoPrevious {
-        /// the plugin
+        /// Plugin name.
         name: String,
     },
-    /// It is the version in use.
-    #[error("this version of {name} is the active one already")]
+    /// The version is already active.
+    #[error("this version of {name} is already active")]
     IsActive {
-        /// the plugin
+        /// Plugin name.
         name: String,
     },
-    /// It has the name of a bundled one.
+    /// The name is reserved for a bundled plugin.
     #[error("{name:?} is the name of a bundled plugin; rename it, or set plugins.replace-bundled = true")]
     Bundled {
-        /// the plugin
+        /// Plugin name.
         name: String,
     },
-    /// The operator's policy does not take it.
+    /// The trust policy rejects the version.
     #[error("{name}: {source}")]
     NotTrusted {
-        /// the plugin
+        /// Plugin name.
         name: String,
-        /// why
+        /// The cause.
         #[source]
         source: TrustError,
     },
     /// The previous version cannot be loaded.
     #[error("{name}: the previous version cannot be loaded: {why}")]
     Previous {
-        /// the plugin
+        /// Plugin name.
         name: String,
-        /// why
+        /// The cause.
         why: String,
     },
-    /// It cannot be stored.
+    /// The version cannot be stored.
     #[error(transparent)]
     Kept(#[from] KeptError),
-    /// The members could not be told.
+    /// The Raft proposal failed.
     #[error(transparent)]
     Agree(#[from] muster_raft::ProposeError),
-    /// Others wait already, or it takes too long.
-    #[error("the node is busy with other versions of plugins; ask again")]
+    /// The queue is full, or the command timed out.
+    #[error("the node is busy with other plugin versions; try again")]
     Busy,
-    /// The node is going down.
+    /// The node is shutting down.
     #[error("the node is stopping")]
     Stopping,
 }

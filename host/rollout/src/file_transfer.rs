@@ -1,5 +1,5 @@
-//! The files of versions travel between members: by their digest, in pieces, over the connection that members have
-//! anyway. Nothing is fetched from anywhere else, and neither a start nor a probe waits for it.
+//! Transfers plugin files between members, by digest and in chunks, over the member connections. Nothing is
+//! fetched from elsewhere, and neither startup nor probes wait for a transfer.
 
 use crate::plugins::KeptError;
 use crate::version_store::{Files, files_of};
@@ -18,37 +18,37 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Bytes of one answer.
+/// Maximum size of one chunk.
 const PIECE: u64 = 512 << 10;
-/// Time for one answer.
+/// Timeout for one chunk.
 const ANSWER_MOST: Duration = Duration::from_secs(5);
 
-/// A part of a file of a plugin; for members of every release.
+/// Request for a chunk of a plugin file. Supported by all releases.
 pub const FILE: Subject = Subject { name: "file", is_old: true };
 
-/// Which part.
+/// Identifies a chunk.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Part {
-    /// its digest and what it is
+    /// File name: digest and extension.
     name: String,
-    /// from which byte on
+    /// Byte offset.
     from: u64,
 }
 
-/// A part of a file.
+/// A chunk of a file.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Piece {
-    /// size of the whole file
+    /// Size of the whole file.
     total: u64,
-    /// the part, in base64
+    /// The chunk, in base64.
     bytes: String,
 }
 
 impl Files {
-    /// What another member asked for; none when it is not here. Blocks for as long as the disk does.
+    /// Reads the requested chunk, or returns `None` if the file is not here. Blocks on the disk.
     pub fn piece(&self, part: &Part) -> Option<Piece> {
         let Part { name, from } = part;
-        // The other end is a member, and still names no path of this machine.
+        // Not even a member may name an arbitrary path.
         digest_in(name)?;
         let (total, bytes) = self.read(name, *from).ok()?;
         Some(Piece { total, bytes: BASE64_STANDARD.encode(&bytes) })
@@ -64,7 +64,7 @@ impl Files {
     }
 }
 
-/// The digest that is the name of a file of a version; none for any other name.
+/// Returns the digest in the name of a version's file, or `None` for any other name.
 pub(crate) fn digest_in(name: &str) -> Option<&str> {
     let (digest, end) = name.split_once('.')?;
     let is_ours = digest.len() == 64
@@ -73,19 +73,19 @@ pub(crate) fn digest_in(name: &str) -> Option<&str> {
     is_ours.then_some(digest)
 }
 
-/// Why the files of a version are not here.
+/// Error returned when the files of a version cannot be fetched.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
-    /// Members may have them later, or be reached later.
-    #[error("no member that is reached has its files")]
+    /// No connected member has them. A retry may succeed.
+    #[error("no reachable member has its files")]
     Nowhere,
-    /// They are here and cannot be used.
+    /// The files are present but unusable.
     #[error(transparent)]
     Kept(#[from] KeptError),
 }
 
-/// The files of a version: those that are kept here, else those of the first member that has them. They are as their
-/// digests say; nothing is stored.
+/// Returns the files of a version from the local store, or else from the first member that has them. Verifies
+/// their digests and stores nothing.
 pub(crate) async fn fetch(
     kept: Kept,
     links: Option<&Links>,
@@ -95,7 +95,7 @@ pub(crate) async fn fetch(
     let here = tokio::task::spawn_blocking(move || kept.package(&wanted)).await;
     match here {
         Ok(Ok(package)) => return Ok(package),
-        // A file that is missing or broken is replaced.
+        // Fetch missing or corrupt files again.
         Ok(Err(KeptError::Missing { .. } | KeptError::Broken { .. })) | Err(_) => {}
         Ok(Err(error)) => return Err(error.into()),
     }
@@ -121,7 +121,7 @@ async fn all_of(links: &Links, member: NodeId, digests: &Digests) -> Option<trus
     Some(trust::Package { wasm: files.next()?, manifest: files.next()?, signature: files.next() })
 }
 
-/// A file of a member, if it is there and has its digest.
+/// Downloads a file from a member and verifies its digest.
 async fn whole(links: &Links, member: NodeId, name: &str) -> Option<Bytes> {
     let mut all = Vec::new();
     loop {

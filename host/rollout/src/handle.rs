@@ -13,59 +13,58 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Commands that may wait. One more is refused.
+/// Maximum number of queued commands. Further ones are refused.
 const WAITING: usize = 16;
 
-/// Time for a command: storing 64 MiB, or compiling the version to go back to.
+/// Timeout for a command, which may store 64 MiB or compile the previous version.
 const MOST: Duration = Duration::from_secs(25);
 
-/// What an operator wants.
+/// An operator's request to the rollout task.
 #[derive(Debug)]
 pub enum Wish {
-    /// a version to come
+    /// Install a version.
     Install {
-        /// the version
         package: Box<Package>,
-        /// the digest of a version that may ask for more than the active one
+        /// Digest of a version that is approved to request more than the active one.
         approved: Option<String>,
     },
-    /// the version on its way to go on, or to become active at once
+    /// Advance the candidate by one stage, or activate it immediately.
     Promote {
         /// Skip the remaining stages.
         to_the_end: bool,
     },
-    /// the version on its way to go, or the previous one to come back
+    /// Withdraw the candidate, or restore the previous version.
     RollBack,
-    /// the plugin not to be called, or to be called again
+    /// Quarantine the plugin, or release it.
     CallOff(bool),
-    /// a file that the lookup switch has loaded to be recorded as the active version
+    /// Record a file loaded by the lookup switch as the active version.
     Adopt(Box<Package>),
 }
 
-/// Where the answer to an operator goes.
+/// Channel for the result of a command.
 pub(crate) type Reply = oneshot::Sender<Result<(), RolloutError>>;
 
 pub(crate) struct Command {
     pub(crate) whom: Identity,
     pub(crate) wish: Wish,
-    /// who asks; none where nobody does
+    /// The requesting principal, if any.
     pub(crate) by: Option<By>,
     pub(crate) reply: Reply,
 }
 
-/// Talks to the task that owns the versions. Cheap to clone.
+/// Handle to the rollout task. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Rollouts(pub(crate) Arc<Shared>);
 
 impl Default for Rollouts {
-    /// One whose task never runs: commands find a node that is stopping.
+    /// Returns a handle without a task. Commands fail as if the node were stopping.
     fn default() -> Self {
         Self::new().0
     }
 }
 
 impl Rollouts {
-    /// A handle, and what the task reads.
+    /// Creates a handle and the inbox for its task.
     pub fn new() -> (Self, Inbox) {
         let (commands, inbox) = mpsc::channel(WAITING);
         let shared = Shared {
@@ -77,17 +76,17 @@ impl Rollouts {
         (Self(Arc::new(shared)), Inbox(inbox))
     }
 
-    /// Every plugin that something was installed for.
+    /// Returns the status of every plugin with an installed version.
     pub fn views(&self) -> Arc<Vec<View>> {
         self.0.views.load_full()
     }
 
-    /// Candidates that are called for targets.
+    /// Returns the candidates that take part in probes.
     pub fn trials(&self) -> &Trials {
         &self.0.trials
     }
 
-    /// Versions that became active, and those that were given up by reason.
+    /// Returns the number of activations, and of rollbacks by reason.
     pub fn counts(&self) -> (u64, impl Iterator<Item = (&'static str, u64)>) {
         let counts = &self.0.counts;
         let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
@@ -96,10 +95,10 @@ impl Rollouts {
         (load(&counts.activated), rolled_back)
     }
 
-    /// Asks the task. Answers when it has begun what takes longer.
+    /// Submits a request. Long-running work continues after it returns.
     ///
     /// # Errors
-    /// [`RolloutError`].
+    /// See [`RolloutError`].
     pub async fn ask(&self, whom: Identity, wish: Wish) -> Result<(), RolloutError> {
         let (reply, answer) = oneshot::channel();
         let by = Behalf::current().map(|behalf| behalf.by().clone());
@@ -122,14 +121,14 @@ pub(crate) struct Shared {
     pub(crate) counts: Counts,
 }
 
-/// How rollouts ended since the start.
+/// Rollout outcomes since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) activated: AtomicU64,
     pub(crate) rolled_back: [AtomicU64; muster_core::rollout::Reason::WORDS.len()],
 }
 
-/// What [`Rollouts::new`] leaves for the task.
+/// The task's end of the command queue, returned by [`RolloutHandle::new`].
 pub struct Inbox(pub(crate) mpsc::Receiver<Command>);
 
 impl std::fmt::Debug for Inbox {

@@ -1,7 +1,8 @@
-//! What became of each version on this node, for operators: who brought it, its stages, and why it went.
+//! Rollout history for operators: who installed each version, its stages, and why it was rolled back or
+//! replaced.
 //!
-//! `stories.json` beside the versions keeps it over a restart. Nothing depends on it: one that is lost or cannot be read is left
-//! out.
+//! It is persisted in `stories.json` in the plugin store. Nothing depends on it: a lost or unreadable file is
+//! ignored.
 
 use crate::plugins::Identity;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
@@ -16,78 +17,79 @@ use std::sync::Arc;
 use std::{fs, io};
 
 pub(crate) const FILE: &str = "stories.json";
-/// Versions of one plugin whose stories are kept.
+/// Maximum number of versions with a history, per plugin.
 const STORIES: usize = 12;
-/// Steps of one version. Of more, those after the first are dropped: how it came is always told.
+/// Maximum number of entries per version. The oldest is dropped, except the first, which records how the
+/// version arrived.
 const STEPS: usize = 16;
-/// Letters of a reason, which may be a plugin's own words.
+/// Maximum length of a reason, which may contain plugin output.
 const LETTERS: usize = 2_000;
 
-/// Something that happened to a version.
+/// An event in the history of a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// an operator sent it to this node
+    /// An operator installed it on this node.
     Sent(By),
-    /// a file of the folder of this node
+    /// Found in this node's plugin directory.
     Found,
-    /// the same, active at a start before anything was told of it
+    /// Activated from the plugin directory at startup, without earlier history.
     Loaded,
-    /// the same, made active by a switch of the lookup
+    /// Activated from the plugin directory by a lookup switch.
     Switched,
-    /// from the member that it was sent to
+    /// Installed on another member.
     Passed,
-    /// while this node was away
+    /// Activated by the cluster while this node was offline.
     Missed,
-    /// an operator asked for this
+    /// An operator requested this action.
     Asked(By, &'static str),
-    /// it takes all settings; and whether it was shown ill targets
+    /// Passed validation; whether that included simulated failing targets.
     Fits(bool),
-    /// it goes on, after what was counted in the stage before
+    /// Entered a stage, with the statistics of the previous one.
     Entered(Stage, Seen),
-    /// its share held no target that was checked, so it has a larger one
+    /// The canary share was increased because it contained no probed target.
     Widened(u16),
-    /// it is good here
+    /// Ready on this node.
     Ready,
-    /// it is active, in place of this one
+    /// Activated, replacing the given version.
     Activated(Option<String>),
-    /// its probation is over
+    /// Passed probation.
     Settled,
-    /// it was given up
+    /// Rolled back.
     Failed(Stage, Reason, Option<String>),
-    /// this version took its place
+    /// Replaced by the given version.
     Replaced(String),
-    /// the version that took its place was given up
+    /// Active again after its successor was rolled back.
     Back,
 }
 
-/// An event in words.
+/// A formatted event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Step {
-    /// the date
+    /// Wall-clock time.
     at: Millis,
     text: String,
-    /// the member that found out what follows; it is called by its address of the day
+    /// The member that reported the reason. Displayed with its current address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<u64>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     why: String,
 }
 
-/// One version.
+/// The history of one version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Story {
     pub(crate) digests: Digests,
-    /// its own version, once it is known
+    /// The version string that the plugin reports, once known.
     pub(crate) version: Option<String>,
     steps: Vec<Step>,
 }
 
-/// The versions of a plugin, the one that something happened to last at the end.
+/// The histories of a plugin's versions, most recently updated last.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stories(Arc<Vec<Story>>);
 
 impl Stories {
-    /// A version comes, perhaps again.
+    /// Starts the history of a version, discarding any earlier one.
     pub(crate) fn begin(&mut self, digests: &Digests, date: Millis, event: Event) {
         Arc::make_mut(&mut self.0).retain(|one| one.digests != *digests);
         self.tell(digests, date, event);
@@ -124,7 +126,7 @@ impl Stories {
 }
 
 impl Story {
-    /// When what happened, in sentences; `member` says what a member is called.
+    /// Returns the time and text of each entry. `member` maps a member id to its name.
     pub(crate) fn lines(&self, member: impl Fn(u64) -> String) -> impl Iterator<Item = (Millis, String)> {
         self.steps.iter().map(move |step| {
             let by = step.member.map(|id| format!("member {}: ", member(id))).unwrap_or_default();
@@ -139,15 +141,15 @@ impl Step {
         step(match event {
             Event::Sent(by) => format!("installed {}", who(&by)),
             Event::Found => "found in plugins.directory".into(),
-            Event::Loaded => "active when the node started, from plugins.directory".into(),
-            Event::Switched => "active when the lookup was switched, from plugins.directory".into(),
-            Event::Passed => "installed over another member".into(),
-            Event::Missed => "made active by the other members while this one was away".into(),
+            Event::Loaded => "activated at startup, from plugins.directory".into(),
+            Event::Switched => "activated by a lookup switch, from plugins.directory".into(),
+            Event::Passed => "installed through another member".into(),
+            Event::Missed => "activated by the other members while this one was offline".into(),
             Event::Asked(by, what) => format!("{what} {}", who(&by)),
-            Event::Fits(true) => "passed no ill target that it was shown".into(),
-            Event::Fits(false) => "takes the settings of all that use it".into(),
+            Event::Fits(true) => "validated: detected all simulated failures".into(),
+            Event::Fits(false) => "validated: accepts all settings in use".into(),
             Event::Entered(Stage::Shadow, _) => {
-                "shadow: runs beside the active version, which decides".into()
+                "shadow: runs alongside the active version, which decides".into()
             }
             Event::Entered(Stage::Canary { share }, seen) => {
                 format!("canary: {}decides for {} % of the targets", compared(seen), f64::from(share) / 10.0)
@@ -155,14 +157,14 @@ impl Step {
             Event::Entered(stage, _) => stage.word().into(),
             Event::Widened(share) => {
                 format!(
-                    "canary: was asked about none of these; decides for {} % of the targets",
+                    "canary: no target in its share was probed; now decides for {} % of the targets",
                     f64::from(share) / 10.0
                 )
             }
-            Event::Ready => "good on this member; active once it is good on all".into(),
-            Event::Activated(Some(former)) => format!("active, in place of {former}"),
+            Event::Ready => "ready on this member; activates once ready on all".into(),
+            Event::Activated(Some(former)) => format!("active, replacing {former}"),
             Event::Activated(None) => "active, the first version".into(),
-            Event::Settled => "proved itself".into(),
+            Event::Settled => "passed probation".into(),
             Event::Failed(stage, reason, example) => {
                 let example = example.map(|text| format!(" ({text})")).unwrap_or_default();
                 let (member, why) = match reason {
@@ -178,7 +180,7 @@ impl Step {
     }
 }
 
-/// Why a version was given up; `member` says what a member is called.
+/// Formats a rollback reason. `member` maps a member id to its name.
 pub(crate) fn why(reason: &Reason, member: impl Fn(u64) -> String) -> String {
     match reason {
         Reason::Member { node, why } => format!("member {}: {why}", member(*node)),
@@ -189,25 +191,25 @@ pub(crate) fn why(reason: &Reason, member: impl Fn(u64) -> String) -> String {
 fn who(by: &By) -> String {
     match &by.name {
         Some(name) => format!("by {name} at {}", by.from),
-        None => format!("by somebody at {}", by.from),
+        None => format!("by an anonymous user at {}", by.from),
     }
 }
 
 fn compared(seen: Seen) -> String {
     match (seen.compared(), seen.disagreed) {
         (0, _) => String::new(),
-        (all, 0) => format!("judged {all} times as the active version did; "),
-        (all, other) => format!("judged {other} of {all} times otherwise than the active version; "),
+        (all, 0) => format!("agreed with the active version {all} times; "),
+        (all, other) => format!("disagreed with the active version {other} of {all} times; "),
     }
 }
 
-/// As people tell versions apart: the number that it gives itself may be the same.
+/// Returns a label with version string and digest prefix, since version strings need not be unique.
 pub(crate) fn named(version: Option<&str>, digests: Option<&Digests>) -> String {
     let sha256 = digests.map_or("bundled", |digests| digests.component.get(..12).unwrap_or_default());
     version.map_or_else(|| sha256.to_owned(), |version| format!("{version} ({sha256})"))
 }
 
-/// What is kept of one plugin.
+/// The stored history of one plugin.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Chapter {
     pub(crate) kind: String,
@@ -215,20 +217,20 @@ pub(crate) struct Chapter {
     pub(crate) versions: Vec<Story>,
 }
 
-/// All stories as they are now, on their way to the disk.
+/// All histories, ready to be written to disk.
 pub(crate) struct Diary {
     pub(crate) path: PathBuf,
     pub(crate) chapters: Vec<Chapter>,
 }
 
 impl Diary {
-    /// What the node told before it was started anew.
+    /// Reads the histories saved before the last restart.
     pub(crate) fn read(folder: &Path) -> BTreeMap<Identity, Stories> {
         let path = folder.join(FILE);
         let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice::<Vec<Chapter>>(&text)?));
         let chapters = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
-                tracing::warn!(path = %path.display(), %error, "what became of former versions is not known any more");
+                tracing::warn!(path = %path.display(), %error, "failed to read the rollout history; discarding it");
             }
             Vec::new()
         });
@@ -238,7 +240,7 @@ impl Diary {
         named.collect()
     }
 
-    /// Blocks for as long as the disk does.
+    /// Writes the file. Blocks on the disk.
     pub(crate) fn write(&self) {
         if self.chapters.is_empty() {
             return;
@@ -246,7 +248,7 @@ impl Diary {
         let text = serde_json::to_vec(&self.chapters).map_err(io::Error::from);
         let written = text.and_then(|text| atomic_file::write(&self.path, &text, DEFAULT_MODE, Fsync::Never));
         if let Err(error) = written {
-            tracing::warn!(path = %self.path.display(), %error, "what became of versions is not kept");
+            tracing::warn!(path = %self.path.display(), %error, "failed to save the rollout history");
         }
     }
 }
@@ -285,15 +287,15 @@ mod tests {
             texts(&stories, "one"),
             [
                 "installed by dana at 10.0.0.9",
-                "passed no ill target that it was shown",
-                "shadow: runs beside the active version, which decides",
-                "canary: judged 1 of 21 times otherwise than the active version; decides for 5.5 % of the targets",
-                "active, in place of 1.0.0 (bundled)",
+                "validated: detected all simulated failures",
+                "shadow: runs alongside the active version, which decides",
+                "canary: disagreed with the active version 1 of 21 times; decides for 5.5 % of the targets",
+                "active, replacing 1.0.0 (bundled)",
                 "rolled back in probation: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
             ]
         );
         stories.begin(&version("one"), Millis(3), Event::Found);
-        assert_eq!(texts(&stories, "one"), ["found in plugins.directory"], "it has another story now");
+        assert_eq!(texts(&stories, "one"), ["found in plugins.directory"], "the history starts over");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The files of a plugin with what they say: what is installed, and what is looked at before it is compiled.
+//! Plugin packages and the checks that they pass before compilation.
 
 use crate::plugins::{Component, PluginsError};
 use muster_core::rollout::Digests;
@@ -7,17 +7,17 @@ use muster_wasm::LoadError;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
-/// A component, its manifest and its signatures, as they came.
+/// A component with its manifest and signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Package {
-    /// what it is and may do
+    /// The component and its parsed manifest.
     pub component: Component,
-    /// its bytes, as they were signed
+    /// The raw files, as signed.
     pub files: trust::Package,
 }
 
 impl Package {
-    /// Files from anywhere.
+    /// Creates a package from raw files.
     ///
     /// # Errors
     /// [`LoadError::Manifest`].
@@ -26,17 +26,17 @@ impl Package {
         Ok(Self { component: Component { origin, wasm: files.wasm.clone(), manifest }, files })
     }
 
-    /// `NAME.wasm` with `NAME.toml`, and `NAME.sig` where there is one, beside it.
+    /// Reads `NAME.wasm`, `NAME.toml` and, if it exists, `NAME.sig`.
     ///
     /// # Errors
-    /// [`PluginsError`].
+    /// See [`PluginsError`].
     pub fn of_file(path: &Path) -> Result<Self, PluginsError> {
         let files = trust::Package::read(path)?;
         let refused = |source| PluginsError::Load { path: path.with_extension("toml"), source };
         Self::new(path.to_owned(), files).map_err(refused)
     }
 
-    /// What identifies this version.
+    /// Returns the digests that identify this version.
     pub fn digests(&self) -> Digests {
         Digests {
             component: sha256(&self.files.wasm),
@@ -46,10 +46,10 @@ impl Package {
     }
 }
 
-/// Whether the operator's policy takes these files. Asked by everything that is compiled, at a start and later.
+/// Checks the package against the trust policy. Called for everything that is compiled, at startup and later.
 ///
 /// # Errors
-/// [`TrustError`].
+/// See [`TrustError`].
 pub(crate) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<(), TrustError> {
     let source = match origin {
         Origin::Folder => Source::Folder,
@@ -57,26 +57,26 @@ pub(crate) fn admit(package: &Package, trust: &Trust, origin: Origin) -> Result<
     };
     if let Standing::Tolerated { signers, warn: true } = trust.admit(&package.files, source)? {
         let plugin = package.component.manifest.plugin.name.as_str();
-        tracing::warn!(plugin, ?signers, "taken although nobody signed it who is trusted");
+        tracing::warn!(plugin, ?signers, "accepting plugin without a trusted signature");
     }
     Ok(())
 }
 
-/// Whether these bytes may be compiled at all: the one place that every version on its way passes before that.
+/// Checks trust, digest and kind. Every candidate passes through here before it is compiled.
 ///
 /// # Errors
-/// Why not, for people.
+/// Returns a message for the operator.
 pub(crate) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result<(), String> {
     admit(package, trust, origin).map_err(|error| error.to_string())?;
     let Component { wasm, manifest, .. } = &package.component;
     let found = muster_wasm::inspect(wasm).map_err(|error| error.to_string())?;
     let plugin = &manifest.plugin;
     if let Some(expected) = plugin.sha256.as_ref().filter(|expected| **expected != found.sha256) {
-        return Err(format!("the component has sha256 {}, its manifest says {expected}", found.sha256));
+        return Err(format!("the component has sha256 {}, but its manifest says {expected}", found.sha256));
     }
     if found.kind != plugin.kind {
         return Err(format!(
-            "the manifest says {}, the component is a {}",
+            "the manifest says {}, but the component is a {}",
             plugin.kind.world(),
             found.kind.world()
         ));
@@ -88,8 +88,8 @@ pub(crate) fn verify(package: &Package, trust: &Trust, origin: Origin) -> Result
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Origin {
-    /// `plugins.directory`; it goes with its file
+    /// `plugins.directory`. The version is removed with its file.
     Folder,
-    /// the API
+    /// The API.
     Installed,
 }

@@ -11,74 +11,74 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-/// Why plugins could not be loaded.
+/// Error returned when plugins cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum PluginsError {
-    /// The host did not start.
+    /// The plugin host failed to start.
     #[error("plugins: {0}")]
     Host(#[from] HostError),
-    /// A file or the folder cannot be read.
+    /// A file or directory cannot be read.
     #[error("plugins: cannot read {}: {source}", path.display())]
     Unreadable {
-        /// the file or folder
+        /// The file or directory.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The files of a plugin are not all there, or too large.
+    /// A plugin's files are incomplete or too large.
     #[error("plugins: {0}")]
     Package(#[from] PackageError),
-    /// One that is not trusted.
+    /// A plugin is not trusted.
     #[error("plugin {}: {source}", path.display())]
     Trust {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: TrustError,
     },
-    /// One is not accepted.
+    /// A plugin failed to load.
     #[error("plugin {}: {source}", path.display())]
     Load {
-        /// the file, or the name of a bundled one
+        /// The file, or the name of a bundled plugin.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: LoadError,
     },
     /// Two plugins of one kind have the same name.
-    #[error("plugins: {} and {} are both called {name:?}; rename one", first.display(), second.display())]
+    #[error("plugins: {} and {} are both named {name:?}; rename one", first.display(), second.display())]
     Twice {
-        /// the name
+        /// The name.
         name: String,
-        /// one file
+        /// The first file.
         first: PathBuf,
-        /// the other
+        /// The second file.
         second: PathBuf,
     },
-    /// The node has tried this version and does not use it.
+    /// This version was rolled back on this node.
     #[error(
-        "plugin {}: this version was given up on this node, and `muster plugin status` says why; replace the file, or try \
-         it again with `muster plugin install`",
+        "plugin {}: this version was rolled back on this node (see `muster plugin status`); replace \
+         the file, or retry with `muster plugin install`",
         path.display()
     )]
     GivenUp {
-        /// the file
+        /// The file.
         path: PathBuf,
     },
-    /// The settings name a plugin whose file was passed over.
+    /// The settings name a plugin whose file was skipped.
     #[error("{setting}: the file of {name:?} cannot be used: {source}")]
     PassedOver {
-        /// the setting that names the plugin
+        /// The setting that names the plugin.
         setting: &'static str,
-        /// the plugin
+        /// Plugin name.
         name: String,
-        /// why its file was passed over
+        /// Why the file was skipped.
         #[source]
         source: Box<PluginsError>,
     },
-    /// What was installed is not as it was kept.
+    /// The plugin store is unreadable or corrupt.
     #[error(transparent)]
     Kept(#[from] KeptError),
     /// A plugin has the name of a bundled one.
@@ -87,69 +87,70 @@ pub enum PluginsError {
         path.display()
     )]
     Bundled {
-        /// the name
+        /// The name.
         name: String,
-        /// the file
+        /// The file.
         path: PathBuf,
     },
 }
 
-/// Why the installed plugins cannot be used or kept.
+/// Error returned when installed plugins cannot be read or stored.
 #[derive(Debug, thiserror::Error)]
 pub enum KeptError {
     /// A file cannot be read or written.
     #[error("installed plugins: {}: {source}", path.display())]
     File {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A file is not what it was.
+    /// A file does not match its digest.
     #[error(
-        "installed plugins: {} is broken: its sha256 is {found}; put the file with the digest of its name there, or \
-         remove {} to start with the bundled plugins and those of plugins.directory",
-        path.display(), wanted.display()
-    )]
-    Broken {
-        /// the file
-        path: PathBuf,
-        /// the digest that it has
-        found: String,
-        /// the list of what is wanted
-        wanted: PathBuf,
-    },
-    /// A file that is needed is gone.
-    #[error(
-        "installed plugins: {} is missing; put it back, or remove {} to start with the bundled plugins and those of \
+        "installed plugins: {} is corrupt: its sha256 is {found}; restore the file whose digest \
+         matches its name, or remove {} to start with the bundled plugins and those in \
          plugins.directory",
         path.display(), wanted.display()
     )]
-    Missing {
-        /// the file
+    Broken {
+        /// The file.
         path: PathBuf,
-        /// the list of what is wanted
+        /// Its actual digest.
+        found: String,
+        /// The index file, `wanted.json`.
         wanted: PathBuf,
     },
-    /// The list cannot be read.
+    /// A required file is missing.
     #[error(
-        "installed plugins: {} cannot be read: {why}; remove it to start with the bundled plugins and those of \
-         plugins.directory, and install the others again",
+        "installed plugins: {} is missing; restore it, or remove {} to start with the bundled \
+         plugins and those in plugins.directory",
+        path.display(), wanted.display()
+    )]
+    Missing {
+        /// The file.
+        path: PathBuf,
+        /// The index file, `wanted.json`.
+        wanted: PathBuf,
+    },
+    /// The index file is invalid.
+    #[error(
+        "installed plugins: {} cannot be read: {why}; remove it to start with the bundled plugins \
+         and those in plugins.directory, then reinstall the others",
         path.display()
     )]
     Wanted {
-        /// the list
+        /// The index file.
         path: PathBuf,
-        /// what is wrong
+        /// The cause.
         why: String,
     },
-    /// A manifest that was accepted once is not any more.
+    /// A stored manifest is no longer valid.
     #[error("installed plugins: {}: {why}", path.display())]
     Manifest {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// what is wrong
+        /// The cause.
         why: String,
     },
 }
@@ -157,25 +158,25 @@ pub enum KeptError {
 /// A component that is ready to be loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Component {
-    /// its file, or its name when it is bundled
+    /// Its file, or its name if it is bundled.
     pub origin: PathBuf,
-    /// its bytes
+    /// The WebAssembly bytes.
     pub wasm: Bytes,
-    /// what it may reach and use
+    /// Its manifest, with grants and limits.
     pub manifest: Manifest,
 }
 
-/// What a plugin is called among those of its kind.
+/// The kind and name of a plugin.
 pub type Identity = (PluginKind, String);
 
 impl Component {
-    /// Its kind and name.
+    /// Returns the plugin's kind and name.
     pub fn identity(&self) -> Identity {
         (self.manifest.plugin.kind, self.manifest.plugin.name.clone())
     }
 }
 
-/// The options of the plugin host for these settings.
+/// Returns the plugin host options for `settings`.
 pub fn host_options(settings: &settings::Settings) -> HostOptions {
     let plugins = &settings.plugins;
     let cores = std::thread::available_parallelism().map_or(2, NonZeroUsize::get);
@@ -190,13 +191,13 @@ pub fn host_options(settings: &settings::Settings) -> HostOptions {
     }
 }
 
-/// Whether only a bundled plugin may be called this.
+/// Returns whether the name is reserved for a bundled plugin.
 pub fn is_reserved(identity: &Identity, settings: &settings::Settings) -> bool {
     let is_bundled = || bundled().is_ok_and(|all| all.iter().any(|one| one.identity() == *identity));
     !settings.plugins.replace_bundled && is_bundled()
 }
 
-/// Naming a file in `[lookup.settings]` is the operator's word that the bundled lookup may read it.
+/// Grants the bundled `file` lookup access to the file named in `[lookup.settings]`.
 pub(crate) fn grant_member_file(all: &mut BTreeMap<Identity, Component>, lookup: &settings::Lookup) {
     let identity = (PluginKind::MemberLookup, "file".to_owned());
     if let (Some(component), Some(file)) = (all.get_mut(&identity), lookup.settings.get("file")) {
@@ -204,7 +205,7 @@ pub(crate) fn grant_member_file(all: &mut BTreeMap<Identity, Component>, lookup:
     }
 }
 
-/// Loads `components`, all at once.
+/// Loads `components` concurrently.
 ///
 /// # Errors
 /// [`PluginsError::Load`].
@@ -216,10 +217,10 @@ pub async fn load(host: &PluginHost, components: Vec<Component>) -> Result<Vec<P
     try_join_all(loading).await
 }
 
-/// The plugins that are part of this program.
+/// Returns the bundled plugins.
 ///
 /// # Errors
-/// [`PluginsError::Load`] when a manifest that was built in is wrong, which a test rules out.
+/// Returns [`PluginsError::Load`] if a bundled manifest is invalid, which a test rules out.
 pub fn bundled() -> Result<Vec<Component>, PluginsError> {
     let component = |plugin: &muster_plugins_bundle::Bundled| {
         let refused = |source| PluginsError::Load { path: plugin.name.into(), source };
@@ -229,10 +230,10 @@ pub fn bundled() -> Result<Vec<Component>, PluginsError> {
     muster_plugins_bundle::plugins().iter().map(component).collect()
 }
 
-/// One component from its file, with the manifest beside it. Whether it is trusted is not looked at: this is for tools.
+/// Reads a component and the manifest next to it. For tools: the trust policy is not checked.
 ///
 /// # Errors
-/// [`PluginsError`].
+/// See [`PluginsError`].
 pub fn of_file(path: &Path) -> Result<Component, PluginsError> {
     let package = Package::read(path)?;
     let refused = |source| PluginsError::Load { path: path.with_extension("toml"), source };
@@ -240,7 +241,7 @@ pub fn of_file(path: &Path) -> Result<Component, PluginsError> {
     Ok(Component { origin: path.to_owned(), wasm: package.wasm, manifest })
 }
 
-/// The bytes of a component, if it is not too large to be one.
+/// Reads the bytes of a component, enforcing the size limit.
 ///
 /// # Errors
 /// [`PluginsError::Unreadable`], [`PluginsError::Load`].

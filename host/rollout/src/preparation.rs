@@ -14,16 +14,16 @@ use muster_wasm::{PluginHost, PluginVersion};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two looks for files that no member had.
+/// Delay before retrying to fetch files that no member had.
 const FETCH_AGAIN: Duration = Duration::from_secs(1);
 
-/// A step of the preparation, which takes a while.
+/// A long-running step in preparing a candidate.
 pub(crate) enum Step {
     Fetch(Kept, Option<Links>, Digests),
-    /// and stored, where it came from another member
+    /// Also stores the package if it came from another member.
     Verify(Arc<Package>, Trust, Origin, Option<Kept>),
     Compile(Arc<Package>),
-    /// with the active version
+    /// The candidate, the active version and the plugin's users.
     Validate(PluginVersion, Option<PluginVersion>, Users),
 }
 
@@ -46,7 +46,7 @@ impl Step {
                     stored.map(drop).map_err(|error| of_disk(&error))
                 });
                 let verified = verified.await;
-                verified.map_err(|_| "it could not be looked at".to_owned())??;
+                verified.map_err(|_| "verification was aborted".to_owned())??;
                 Ok(Done::Verified(package))
             }
             Self::Compile(package) => {
@@ -65,7 +65,7 @@ impl Step {
     }
 }
 
-/// A step that is to be taken.
+/// A step that has not run yet.
 pub(crate) struct Begun {
     pub(crate) whom: Identity,
     pub(crate) serial: u64,
@@ -79,30 +79,30 @@ impl Begun {
     }
 }
 
-/// How a step ended.
+/// The result of a step.
 pub(crate) struct Stepped {
     pub(crate) whom: Identity,
     pub(crate) serial: u64,
     pub(crate) end: Result<Done, String>,
 }
 
-/// What a step brought.
+/// The output of a successful step.
 pub(crate) enum Done {
-    /// none: no member that is reached has it
+    /// `None` if no reachable member has the files.
     Fetched(Option<Arc<Package>>),
     Verified(Arc<Package>),
     Compiled(PluginVersion),
-    /// whether instances are checked by the plugin
+    /// Whether the plugin checks any instances.
     Validated(bool),
 }
 
-/// For all members: the path is of this machine.
+/// Logs the error and returns a message for other members, without the local path.
 fn of_disk(error: &KeptError) -> String {
-    tracing::error!(%error, "the files of a version cannot be kept");
-    "its files cannot be kept in the data directory; the log of the node says why".to_owned()
+    tracing::error!(%error, "failed to store the files of a plugin version");
+    "its files cannot be stored in the data directory; see the node's log".to_owned()
 }
 
-/// The error and what is behind it, in one line.
+/// Formats an error and its causes on one line.
 pub(crate) fn with_cause(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,4 +1,4 @@
-//! How the versions of plugins are doing, in the words of the HTTP API and of what members tell each other.
+//! Status of plugin versions as JSON, for the HTTP API and for other members.
 
 use crate::Rollouts;
 use crate::history::{Story, why};
@@ -14,22 +14,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// How the versions of plugins are doing; for members of every release.
+/// Request for the status of plugin versions. Supported by all releases.
 pub const VERSIONS: Subject = Subject { name: "versions", is_old: true };
 
-/// Which plugins another member asks about.
+/// Selects the plugins to report on.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Versions {
-    /// those that are called so; none means all
+    /// Plugin name; `None` selects all.
     pub name: Option<String>,
 }
 
-/// Looks at the plugins of this node. Cheap to clone.
+/// Reports the status of this node's plugin versions. Cheap to clone.
 #[derive(Clone)]
 pub struct Lives {
     plugins: PluginHost,
     rollouts: Rollouts,
-    /// who is called what; this node is the first
+    /// The member list, this node first.
     members: Arc<ArcSwap<Vec<Member>>>,
     clock: Clock,
 }
@@ -41,7 +41,7 @@ impl std::fmt::Debug for Lives {
 }
 
 impl Lives {
-    /// Of these plugins, with these versions on their way.
+    /// Creates the reporter.
     pub fn new(
         plugins: PluginHost,
         rollouts: Rollouts,
@@ -51,12 +51,13 @@ impl Lives {
         Self { plugins, rollouts, members, clock }
     }
 
-    /// `versions`, `rollout`, `failed`, `hasPrevious` and `previous` of one plugin.
+    /// Returns the `versions`, `rollout`, `failed`, `hasPrevious` and `previous` fields of one plugin.
     pub fn of(&self, info: &PluginInfo) -> Map<String, Value> {
         self.shown(Some(info), view_of(&self.rollouts.views(), info.kind, &info.name))
     }
 
-    /// The same of every plugin, those that were never accepted among them; with `name` of those that are called so.
+    /// Returns the status of all plugins, or of those called `name`, including ones that were never
+    /// activated.
     pub fn versions(&self, name: Option<&str>) -> Vec<Value> {
         let (views, infos) = (self.rollouts.views(), self.plugins.list());
         let is_wanted = |one: &str| name.is_none_or(|wanted| wanted == one);
@@ -161,13 +162,13 @@ impl Lives {
         })
     }
 
-    /// What became of a version, step by step.
+    /// Returns the rollout history of a version.
     fn story(&self, story: &Story) -> Value {
         let lines = story.lines(|id| self.name(id));
         lines.map(|(at, text)| json!({ "time": at, "text": text })).collect()
     }
 
-    /// A version that is neither active nor on its way, nor was given up since the start of the node.
+    /// Describes a version that is not active, not a candidate, and was not rolled back since startup.
     fn former(&self, story: &Story) -> Value {
         json!({
             "version": story.version,
@@ -177,7 +178,7 @@ impl Lives {
         })
     }
 
-    /// What a member is called: its address, or before it was reached its Raft id.
+    /// Returns a member's address, or its Raft id if it has not been reached yet.
     fn name(&self, id: u64) -> String {
         let list = self.members.load();
         let known = list.iter().find(|member| member.id.is_some_and(|known| known.0 == id));
@@ -190,7 +191,7 @@ impl Lives {
     }
 }
 
-/// How far the members are with a version.
+/// The members on which a candidate is ready, and those it is waiting for.
 struct Named {
     ready: Vec<String>,
     waiting: Vec<String>,
@@ -206,7 +207,7 @@ fn view_of<'a>(views: &'a [View], kind: PluginKind, name: &str) -> Option<&'a Vi
     views.iter().find(|view| view.kind == kind && view.name == name)
 }
 
-/// `state`: ready, shadow, canary, active, quarantined or failed.
+/// Describes a version. `state` is ready, shadow, canary, active, quarantined or failed.
 fn version(state: &str, digests: Option<&Digests>, info: Option<&PluginInfo>) -> Value {
     let counters = info.map(|info| &info.counters);
     json!({
@@ -225,7 +226,7 @@ fn version(state: &str, digests: Option<&Digests>, info: Option<&PluginInfo>) ->
     })
 }
 
-/// Seconds until a plugin in quarantine is tried again.
+/// Returns the seconds until a quarantined plugin is retried.
 pub fn retry_in(info: &PluginInfo) -> Option<f64> {
     match info.state {
         PluginState::Ready | PluginState::CalledOff => None,

@@ -1,11 +1,12 @@
 //! Selects the plugins that a node starts with.
 //!
-//! The start, the lookup switch, `muster check-config` and `muster plugin list` all use [`Selection`], so they agree.
+//! Startup, the lookup switch, `muster check-config` and `muster plugin list` all use [`PluginSelection`], so
+//! they agree.
 //!
-//! - The version that was active stays active. Another version in `plugins.directory` comes by a rollout.
-//! - A file is used without a rollout if the node has never seen its plugin, or if the settings name the plugin and no
-//!   version of it is active.
-//! - A file that cannot be used is passed over. That is an error only if the settings name its plugin, or if it is
+//! - The active version stays active. Another version in `plugins.directory` goes through a rollout.
+//! - A file is used without a rollout if the node has never seen its plugin, or if the settings name the
+//!   plugin and no version of it is active.
+//! - An unusable file is skipped. That is an error only if the settings name its plugin, or if it is
 //!   untrusted and the running node has not refused it before.
 
 use crate::package::{Origin, Package, admit};
@@ -96,14 +97,14 @@ impl Selection {
 
     /// Loads the plugins into `host` and stores the files of new ones.
     ///
-    /// The caller saves the result once the node has started: a version that stops the start must not count as active,
-    /// or replacing its file would not help.
+    /// The caller saves the result once the node has started: a version that prevents startup must not count
+    /// as active, or replacing its file would not help.
     ///
     /// # Errors
-    /// Returns [`PluginsError::Load`], or [`PluginsError::Kept`] if a file cannot be stored.
+    /// Returns [`PluginsError::Load`], or [`PluginsError::Store`] if a file cannot be stored.
     pub async fn load(self, host: &PluginHost) -> Result<Kept, PluginsError> {
         for file in &self.passed_over {
-            tracing::warn!(error = %file.error, "a file of plugins.directory is left alone");
+            tracing::warn!(error = %file.error, "skipping file in plugins.directory");
         }
         plugins::load(host, self.components.clone()).await?;
         for ((kind, name), _) in self.kept.all().filter(|(_, entry)| entry.called_off) {
@@ -132,7 +133,7 @@ impl Selection {
             || self.passed_over.iter().any(|file| file.holds(identity))
     }
 
-    /// Returns the error for a `setting` that names a plugin whose file was passed over.
+    /// Returns the error for a `setting` that names a plugin whose file was skipped.
     fn take_refusal(&mut self, setting: &'static str, identity: &Identity) -> Option<PluginsError> {
         let at = self.passed_over.iter().position(|file| file.holds(identity))?;
         let source = Box::new(self.passed_over.remove(at).error);
@@ -255,7 +256,7 @@ impl Selection {
         })
     }
 
-    /// Whether the running node saw this file and went on without it.
+    /// Whether the running node saw this file and continued without it.
     fn was_refused(&self, package: &Package) -> bool {
         let digests = Some(package.digests());
         self.entry(package).is_some_and(|entry| entry.folder == digests && entry.active != digests)

@@ -1,4 +1,4 @@
-//! What operators see of the versions of a plugin.
+//! Rollout status of a plugin, as shown to operators.
 
 use crate::comparison::Trial;
 use crate::history::{Event, Story};
@@ -8,68 +8,68 @@ use muster_core::rollout::{Digests, Reason, Rollout, Seen, Stage};
 use muster_wasm::{PluginInfo, PluginVersion};
 use std::sync::Arc;
 
-/// One plugin that has more to say than that it is there.
+/// The versions and rollout state of one plugin.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// which kind
+    /// Plugin kind.
     pub kind: PluginKind,
-    /// which one
+    /// Plugin name.
     pub name: String,
-    /// what the active version is; none for a bundled one
+    /// The active version; `None` if it is bundled.
     pub active: Option<Digests>,
-    /// what the previous version is; none for a bundled one, or when there is none
+    /// The previous version; `None` if it is bundled or there is none.
     pub previous: Option<Digests>,
-    /// whether `rollback` has something to go back to
+    /// Whether there is a version to roll back to.
     pub has_previous: bool,
-    /// what an operator wants
+    /// Whether an operator has quarantined the plugin.
     pub called_off: bool,
-    /// the version on its way, and while it is on probation the active one
+    /// The candidate, which during probation is the active version.
     pub candidate: Option<CandidateView>,
-    /// the versions that were given up, each once, the last one at the end
+    /// Rolled-back versions, without duplicates, most recent last.
     pub given_up: Vec<Failed>,
-    /// what became of each version here, the one that something happened to last at the end
+    /// The history of each version on this node, most recently updated last.
     pub stories: Arc<Vec<Story>>,
-    /// how far the members are with the version on its way; none when no other member has a say
+    /// The members' progress with the candidate; `None` if there are no other voters.
     pub members: Option<MembersView>,
 }
 
-/// How far the members are with a version.
+/// The members' progress with a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembersView {
-    /// on which it passed everything
+    /// Members on which it has passed all stages.
     pub ready: Vec<u64>,
-    /// that are alive, and where it did not yet
+    /// Live members on which it has not yet.
     pub waiting: Vec<u64>,
 }
 
-/// A version on its way.
+/// Status of a candidate.
 #[derive(Clone, Debug)]
 pub struct CandidateView {
-    /// what it is
+    /// Identifies the version.
     pub digests: Digests,
-    /// how far it has come
+    /// Its rollout state.
     pub rollout: Rollout,
-    /// what was counted in this stage
+    /// Statistics of the current stage.
     pub seen: Seen,
     version: Option<PluginVersion>,
     trial: Option<Arc<Trial>>,
     lacking: bool,
 }
 
-/// A version that was given up.
+/// A version that was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failed {
-    /// what it is
+    /// Identifies the version.
     pub digests: Digests,
-    /// its own version, when it got so far as to say it
+    /// Its version string, if it was compiled.
     pub version: Option<String>,
-    /// the stage it failed in
+    /// The stage in which it failed.
     pub stage: Stage,
-    /// why
+    /// The cause.
     pub reason: Reason,
-    /// the first call that spoke against it
+    /// The first failed or disagreeing call.
     pub example: Option<String>,
-    /// when
+    /// Time of the rollback.
     pub at: Millis,
 }
 
@@ -85,27 +85,27 @@ impl CandidateView {
         Self { digests, rollout, seen, version, trial, lacking }
     }
 
-    /// What it is and did since it was compiled; none before that.
+    /// Returns the candidate's description and counters, or `None` before it is compiled.
     pub fn info(&self) -> Option<PluginInfo> {
         self.version.as_ref().map(PluginVersion::info)
     }
 
-    /// What was counted in this stage, now.
+    /// Returns up-to-date statistics of the current stage.
     pub fn seen_now(&self) -> Seen {
         self.trial.as_ref().map_or(self.seen, |trial| trial.seen())
     }
 
-    /// What it waits for, for people; none when it does not wait. `members` are those that are not ready.
+    /// Describes what the candidate is waiting for, if anything. `members` are those that are not ready.
     pub fn waits_for(&self, name: &str, members: Option<&[String]>) -> Option<String> {
         if self.lacking {
-            return Some("its files: no member that is reached has them".to_owned());
+            return Some("its files: no reachable member has them".to_owned());
         }
         let limits = self.rollout.limits();
         let seen = self.seen_now();
         let (count, runs, what, time) = match self.rollout.stage() {
             Stage::Shadow if seen.answers > 0 && seen.compared() == 0 => {
                 return Some(without_waiting(
-                    "an answer of the active version to compare its own with",
+                    "a verdict of the active version to compare with",
                     name,
                 ));
             }
@@ -118,18 +118,18 @@ impl CandidateView {
         let waited_for = format!("{count} of {runs} {what}, at least {} s", time.0 / 1000);
         Some(if self.rollout.is_quiet() {
             let patience = limits.patience.0 / 1000;
-            without_waiting(&format!("{waited_for}; none came for {patience} s"), name)
+            without_waiting(&format!("{waited_for}; stalled for {patience} s"), name)
         } else {
             waited_for
         })
     }
 }
 
-/// What a version waits for that is good on this node.
+/// Describes what a candidate that is ready on this node is waiting for.
 fn of_members(name: &str, waiting: Option<&[String]>) -> String {
     match waiting {
         Some(waiting) if !waiting.is_empty() => format!("member {}", waiting.join(", ")),
-        _ => without_waiting("a check that both versions answer, on any member", name),
+        _ => without_waiting("a probe that both versions complete, on any member", name),
     }
 }
 

@@ -1,4 +1,5 @@
-//! The task that owns all versions: takes commands, looks at the folder, moves candidates on, switches.
+//! The rollout task, which owns all plugin versions: handles commands, watches the directory, advances
+//! candidates and switches versions.
 
 use crate::candidate::{Candidate, Plugin};
 use crate::desired_state::Agreed;
@@ -30,24 +31,24 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
-/// Between two looks at what was counted, while there is a candidate.
+/// Interval between evaluations of the statistics while there is a candidate.
 const WATCH: Duration = Duration::from_millis(100);
 
-/// What the task works with.
+/// The dependencies of the rollout task.
 pub struct Parts {
-    /// the plugins
+    /// The plugin host.
     pub plugins: PluginHost,
-    /// what secrets of settings stand for
+    /// Resolves secret references in settings.
     pub secrets: Secrets,
-    /// what all members have agreed on
+    /// The cluster's desired plugin state.
     pub agreed: Agreed,
-    /// who the members are, and which of them leads
+    /// Provides the members and the leader.
     pub store: Store,
-    /// the connections to them; none for a node that is alone
+    /// Connections to the other members; `None` on a standalone node.
     pub links: Option<Links>,
     /// The services and push filters that use the plugins.
     pub registry: Arc<dyn Registry>,
-    /// the time
+    /// The clock.
     pub clock: Clock,
 }
 
@@ -58,7 +59,7 @@ impl std::fmt::Debug for Parts {
 }
 
 impl Rollouts {
-    /// Starts the task over what is installed.
+    /// Starts the rollout task with the installed plugins.
     pub fn start(&self, tasks: &Tasks, inbox: Inbox, parts: Parts, kept: Kept, settings: &Settings) {
         let bundled = plugins::bundled().unwrap_or_default();
         let mut task = Task {
@@ -126,21 +127,19 @@ pub(crate) struct Task {
     replace_bundled: bool,
     folder: Option<Folder>,
     pub(crate) plugins: BTreeMap<Identity, Plugin>,
-    /// steps that are not run yet
     begun: Vec<Begun>,
-    /// what is not said to all members yet
+    /// Proposals that have not been submitted yet.
     pub(crate) sayings: Vec<Saying>,
-    /// plugins about which this node is just saying something by itself
+    /// Plugins with an automatic proposal in flight.
     pub(crate) speaking: BTreeSet<Identity>,
-    /// the version that an operator sent last, until it is on its way
+    /// The version that an operator installed last, until its rollout starts.
     pub(crate) sent: Option<(Digests, By)>,
-    /// the folder in which what became of versions is kept
     pub(crate) stories: PathBuf,
     serial: u64,
 }
 
 impl Task {
-    /// What the former process was told and had not finished.
+    /// Resumes the rollouts that the previous process did not finish.
     async fn resume(&mut self) {
         if !self.parts.registry.sync().await {
             return;
@@ -163,14 +162,14 @@ impl Task {
             }
             let Some(digests) = entry.candidate else { continue };
             if !self.is_own(&whom) || entry.folder.as_ref() != Some(&digests) {
-                // What the members want of it comes below.
+                // Cluster rollouts are resumed below.
                 self.kept.entry(&whom, entry.origin).candidate = None;
                 continue;
             }
             match self.kept.package(&digests) {
                 Ok(package) => self.begin_own(whom, package),
                 Err(error) => {
-                    tracing::error!(plugin = whom.1, %error, "a version on its way is lost; install it again");
+                    tracing::error!(plugin = whom.1, %error, "failed to read the candidate version; install it again");
                     self.kept.entry(&whom, entry.origin).candidate = None;
                     self.save().await;
                 }
@@ -179,12 +178,12 @@ impl Task {
         self.follow_all().await;
     }
 
-    /// Whether its name is that of a bundled plugin that is to stay.
+    /// Returns whether the name is reserved for a bundled plugin.
     pub(crate) fn is_taken(&self, whom: &Identity) -> bool {
         self.bundled.contains(whom) && !self.replace_bundled
     }
 
-    /// Whether files of the folder are this node's own affair.
+    /// Returns whether directory files of this plugin are rolled out locally, without Raft.
     pub(crate) fn is_own(&self, whom: &Identity) -> bool {
         let row = self.parts.agreed.get(whom);
         let is_agreed_on = row.is_some_and(|row| row.active.is_some() || row.candidate.is_some());
@@ -206,12 +205,13 @@ impl Task {
         self.plugins.get_mut(whom)?.candidate.as_mut()
     }
 
-    /// What cannot be kept is said loudly: a restart would come up with what was kept before.
+    /// Saves the index and the history. A failure is logged as an error, because a restart would use the old
+    /// state.
     pub(crate) async fn save(&self) {
         let (kept, diary) = (self.kept.clone(), self.diary());
         let saved = tokio::task::spawn_blocking(move || kept.save().map(|()| diary.write())).await;
         if let Ok(Err(error)) = saved {
-            tracing::error!(%error, "the wanted versions could not be kept for the next start");
+            tracing::error!(%error, "failed to save the installed plugin versions");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Who uses a plugin, with which settings, and whether a version takes them all.
+//! Validates a candidate against the plugin's current users and their settings.
 
 use crate::registry::Registry;
 use muster_core::health::Scope;
@@ -14,25 +14,25 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Lists of services that a new version of a filter is shown for each of its bindings.
+/// Maximum number of service lists per binding on which a filter candidate is tested.
 const LISTS: usize = 3;
-/// Members that an error names.
+/// Maximum number of members listed in an error.
 const SHOWN: usize = 3;
-/// Time of a version for one ill target.
+/// Timeout for one simulated failing target.
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// The settings that a plugin is used with, each with one of those who use them.
+/// The distinct settings that a plugin is used with, each with one of its users.
 #[derive(Default)]
 pub(crate) struct Users {
     settings: BTreeMap<Settings, String>,
-    /// instances are checked by it
+    /// Whether the plugin checks any instances.
     pub(crate) is_called: bool,
-    /// lists that a filter narrows, with its settings for them
+    /// Sample lists that a filter applies to, with its settings.
     lists: Vec<(Settings, Arc<ServiceSnapshot>)>,
 }
 
 impl Users {
-    /// Of a plugin, by what is registered now and by the settings file.
+    /// Collects the users of a plugin from the registered services and the settings file.
     pub(crate) fn of(
         kind: PluginKind,
         name: &str,
@@ -82,7 +82,7 @@ impl Users {
         users
     }
 
-    /// Why a version of a filter cannot take the place of the active one: it leaves nobody where that one leaves somebody.
+    /// Rejects a filter version that selects no instances where the active one selects some.
     pub(crate) async fn would_be_left(
         &self,
         version: &PluginVersion,
@@ -98,7 +98,7 @@ impl Users {
             let before = registry.count_selected(active, snapshot, &old).await;
             if let (Some(0), Some(before @ 1..)) = (left, before) {
                 return Err(format!(
-                    "it leaves none of the {} instances of {}, of which the active version leaves {before}",
+                    "it selects none of the {} instances of {}, but the active version selects {before}",
                     snapshot.instances.len(),
                     snapshot.key
                 ));
@@ -107,7 +107,7 @@ impl Users {
         Ok(())
     }
 
-    /// Why a version cannot take the place of the one that they use.
+    /// Rejects a version that does not accept all settings in use.
     pub(crate) async fn refuse(&self, version: &PluginVersion, secrets: &Secrets) -> Result<(), String> {
         let descriptor = version.descriptor();
         for (settings, who) in &self.settings {
@@ -117,7 +117,8 @@ impl Users {
                 PluginKind::MemberLookup | PluginKind::PushFilter => secrets.resolve(&descriptor, settings),
             };
             match resolved {
-                // Anybody's service may ask for it, and does not get it from the active version either.
+                // Any service can reference an ungranted secret, and the active version does not get it
+                // either.
                 Ok(_) | Err(SecretError::NotGranted { .. }) => {}
                 Err(error) => return Err(wrong(error.to_string())),
             }
@@ -131,8 +132,8 @@ impl Users {
     }
 }
 
-/// Why a version of a lookup cannot take the place of the active one: it finds nobody whom that one finds. Both are asked the same,
-/// and what they say changes nothing.
+/// Rejects a lookup version that finds none of the members that the active one finds. Both get the same call,
+/// and the results are not applied.
 pub(crate) async fn would_lose_all(
     version: &PluginVersion,
     active: Option<&PluginVersion>,
@@ -140,7 +141,7 @@ pub(crate) async fn would_lose_all(
     let Some((before, after)) = active.and_then(PluginVersion::finds).zip(version.finds()) else {
         return Ok(());
     };
-    // Where the source is away there is nothing to compare with.
+    // If the source is unavailable, there is nothing to compare with.
     let Ok(LookupAnswer::Changed { members: before, .. }) = before.await else { return Ok(()) };
     if before.is_empty() {
         return Ok(());
@@ -148,28 +149,28 @@ pub(crate) async fn would_lose_all(
     let found = match after.await {
         Ok(LookupAnswer::Changed { members, .. }) => members,
         Ok(LookupAnswer::Unchanged(_)) => Vec::new(),
-        Err(error) => return Err(format!("it finds nobody where the active version does: {error}")),
+        Err(error) => return Err(format!("it fails where the active version finds members: {error}")),
     };
     if found.iter().any(|one| before.iter().any(|other| one.address == other.address)) {
         return Ok(());
     }
     let count = before.len();
     if found.is_empty() {
-        return Err(format!("it finds nobody, and the active version {count} members"));
+        return Err(format!("it finds no members, but the active version finds {count}"));
     }
     let found: Vec<&str> = found.iter().take(SHOWN).map(|one| one.address.as_str()).collect();
     Err(format!(
-        "it finds {}, and none of the {count} members that the active version finds",
+        "it finds {}, but none of the {count} members that the active version finds",
         found.join(", ")
     ))
 }
 
-/// Why a version may not judge anybody: it takes ill targets for healthy ones. It has the settings that count where nothing is said:
-/// no service keeps a version away from the others by its own.
+/// Rejects a health check that reports simulated failing targets as healthy. Uses default settings, so that
+/// no service can block a rollout with its own.
 pub(crate) async fn show_the_ill(version: &PluginVersion) -> Result<(), String> {
     let Some(check) = version.health_check() else { return Ok(()) };
     let settings = version.descriptor().completed(Settings::new(), "made-up");
-    // It is not dialled: the host answers in its place.
+    // No connection is made: the host simulates the target.
     let reach = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let target = Target {
         address: reach.ip().to_string(),
@@ -185,7 +186,8 @@ pub(crate) async fn show_the_ill(version: &PluginVersion) -> Result<(), String> 
     check.meets_the_ill(call).await.map_err(|fooled| fooled.to_string())
 }
 
-/// Those that were stored for a cluster, and the default one of clusters without settings that have instances.
+/// Visits the checker configured for each cluster, and the default checker if an unconfigured cluster has
+/// instances.
 fn each_checker(snapshot: &ServiceSnapshot, uses: &mut impl FnMut(&str, &CheckerSettings, bool)) {
     let clusters = snapshot.metadata.as_ref().map(|metadata| &metadata.clusters);
     let has_instances = |name: &str| snapshot.instances.iter().any(|instance| &*instance.cluster == name);
@@ -194,7 +196,7 @@ fn each_checker(snapshot: &ServiceSnapshot, uses: &mut impl FnMut(&str, &Checker
     }
     let default = CheckerSettings::default();
     let without = |name: &str| clusters.is_none_or(|clusters| !clusters.contains_key(name));
-    // Ephemeral instances are checked where that was asked for.
+    // Ephemeral instances are checked only where a check is configured.
     let mut unasked = snapshot.instances.iter().filter(|_| !snapshot.ephemeral);
     if let Some(instance) = unasked.find(|instance| without(&instance.cluster)) {
         uses(&instance.cluster, &default, true);

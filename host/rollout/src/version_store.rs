@@ -1,7 +1,7 @@
-//! Installed versions in the data directory, so that a restart comes up with the wanted set and without the network.
+//! Stores installed plugin versions in the data directory, so that a restart needs no network.
 //!
-//! `DATA/plugins/SHA256.wasm` and `SHA256.toml` are named after what is in them; `wanted.json` says which of them each
-//! plugin uses. What is there and does not have its digest is an error: nothing falls back to another version unseen.
+//! `DATA/plugins/SHA256.wasm` and `SHA256.toml` are content-addressed; the index `wanted.json` records which
+//! ones each plugin uses. A digest mismatch is an error: there is no silent fallback to another version.
 
 use crate::package::{Origin, Package};
 use crate::plugins::{Identity, KeptError};
@@ -15,52 +15,54 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The folder in the data directory.
+/// Name of the store in the data directory.
 pub(crate) const FOLDER: &str = "plugins";
 pub(crate) const WANTED: &str = "wanted.json";
 const FORMAT: u32 = 1;
 
-/// What a signature of this version is over, and what it is approved by.
+/// Returns the statement that signatures and approvals of this version cover.
 pub(crate) fn statement_of(version: &Digests) -> Statement {
     Statement::of_digests(&version.component, &version.manifest)
 }
 
-/// The names of the files of a version: component, manifest, and signatures where there are any.
+/// Returns the file names of a version: component, manifest, and signatures if any.
 pub(crate) fn files_of(version: &Digests) -> impl Iterator<Item = String> {
     let signature = version.signature.as_ref().map(|one| format!("{one}.sig"));
     [format!("{}.wasm", version.component), format!("{}.toml", version.manifest)].into_iter().chain(signature)
 }
 
-/// The versions of one plugin. None means the bundled one, or none at all where no bundled one has the name.
+/// The versions of one plugin. `None` means the bundled version, or no version if none is bundled under that
+/// name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Entry {
     pub(crate) kind: String,
     pub(crate) name: String,
-    /// of the active version
+    /// Origin of the active version.
     pub(crate) origin: Origin,
     #[serde(default)]
     pub(crate) active: Option<Digests>,
     #[serde(default)]
     pub(crate) previous: Option<Digests>,
-    /// there is a previous version, though it may be the bundled one
+    /// Whether there is a previous version, which may be the bundled one.
     #[serde(default)]
     pub(crate) has_previous: bool,
     #[serde(default)]
     pub(crate) candidate: Option<Digests>,
-    /// came over the API, and the members may not have been told yet
+    /// A version received over the API whose installation may not be committed yet.
     #[serde(default)]
     pub(crate) sending: Option<Digests>,
-    /// the version that may ask for more than the active one, by [`Statement::digest`]
+    /// [`Statement::digest`] of the version that is approved to request more than the active one.
     #[serde(default)]
     pub(crate) approved: Option<String>,
-    /// the file of the folder that was taken last; it is taken again when it is another one
+    /// The last file taken from `plugins.directory`. It is taken again when it changes.
     #[serde(default)]
     pub(crate) folder: Option<Digests>,
-    /// The file in `folder` was refused before it ran. The reason may lie in the settings, so the next start tries it again.
+    /// Whether `directory_file` was refused before it ran. The settings may be the cause, so the next start
+    /// retries it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) retry: bool,
-    /// an operator wants it not to be called
+    /// Whether an operator has quarantined the plugin.
     #[serde(default)]
     pub(crate) called_off: bool,
 }
@@ -102,7 +104,7 @@ struct Wanted {
     plugins: Vec<Entry>,
 }
 
-/// All that is installed.
+/// The installed plugin versions.
 #[derive(Clone, Debug)]
 pub struct Kept {
     folder: PathBuf,
@@ -110,10 +112,10 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// What the data directory says.
+    /// Loads the index from the data directory.
     ///
     /// # Errors
-    /// [`KeptError`].
+    /// See [`PluginStoreError`].
     pub fn load(data_dir: &Path) -> Result<Self, KeptError> {
         let folder = data_dir.join(FOLDER);
         let path = folder.join(WANTED);
@@ -127,18 +129,18 @@ impl Kept {
         let wrong = |why: String| KeptError::Wanted { path: path.clone(), why };
         let wanted: Wanted = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
         if wanted.format != FORMAT {
-            return Err(wrong(format!("it has format {}, this node knows {FORMAT}", wanted.format)));
+            return Err(wrong(format!("unsupported format {}, expected {FORMAT}", wanted.format)));
         }
         let mut entries = BTreeMap::new();
         for entry in wanted.plugins {
             let kind = PluginKind::of_world(&entry.kind)
-                .ok_or_else(|| wrong(format!("there is no kind {:?}", entry.kind)))?;
+                .ok_or_else(|| wrong(format!("unknown plugin kind {:?}", entry.kind)))?;
             entries.insert((kind, entry.name.clone()), entry);
         }
         Ok(Self { folder, entries })
     }
 
-    /// What other members may be given of it.
+    /// Returns a handle for serving the files to other members.
     pub fn files(&self) -> Files {
         Files(self.folder.clone())
     }
@@ -155,18 +157,18 @@ impl Kept {
         self.entries.retain(|identity, entry| keep(identity, entry));
     }
 
-    /// The entry of a plugin, made where there is none.
+    /// Returns the entry of a plugin, creating it if needed.
     pub(crate) fn entry(&mut self, identity: &Identity, origin: Origin) -> &mut Entry {
         self.entries.entry(identity.clone()).or_insert_with(|| Entry::of(identity, origin))
     }
 
-    /// Writes both files, unless they are there. Blocks for as long as the disk does.
+    /// Writes the files of a package unless they exist. Blocks on the disk.
     pub(crate) fn store(&self, package: &Package) -> Result<Digests, KeptError> {
         let digests = package.digests();
         let files = [&package.files.wasm, &package.files.manifest];
         for (name, bytes) in files_of(&digests).zip(files.into_iter().chain(&package.files.signature)) {
             let path = self.folder.join(name);
-            // A file that is broken is written again.
+            // A corrupt file is rewritten.
             if !fs::read(&path).is_ok_and(|found| found == bytes[..]) {
                 self.write(&path, bytes)?;
             }
@@ -174,7 +176,7 @@ impl Kept {
         Ok(digests)
     }
 
-    /// A version that was stored.
+    /// Reads a stored version.
     pub(crate) fn package(&self, digests: &Digests) -> Result<Package, KeptError> {
         let file = |name: &str, end: &str| self.read(&self.folder.join(format!("{name}.{end}")), name);
         let files = trust::Package {
@@ -204,7 +206,7 @@ impl Kept {
         }
     }
 
-    /// Writes the list, then removes the files that nobody wants any more. Blocks for as long as the disk does.
+    /// Writes the index, then removes unreferenced files. Blocks on the disk.
     pub fn save(&self) -> Result<(), KeptError> {
         let path = self.folder.join(WANTED);
         if self.entries.is_empty() && !path.exists() {
@@ -215,7 +217,7 @@ impl Kept {
         Ok(())
     }
 
-    /// What [`WANTED`] says.
+    /// Returns the contents of [`INDEX_FILE`].
     pub(crate) fn list(&self) -> Result<Vec<u8>, KeptError> {
         let wanted = Wanted { format: FORMAT, plugins: self.entries.values().cloned().collect() };
         let wrong = |error: serde_json::Error| KeptError::Wanted {
@@ -231,7 +233,7 @@ impl Kept {
         atomic_file::write(path, bytes, DEFAULT_MODE, Fsync::FileAndDirectory).map_err(failed)
     }
 
-    /// What cannot be removed stays and does no harm.
+    /// Removes unreferenced files. Failures are harmless and ignored.
     fn collect(&self) {
         let wanted: BTreeSet<String> =
             self.entries.values().flat_map(Entry::digests).flat_map(files_of).collect();
@@ -247,6 +249,6 @@ impl Kept {
     }
 }
 
-/// What is kept on this node, for other members. Cheap to clone.
+/// Serves this node's stored plugin files to other members. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Files(pub(crate) PathBuf);

@@ -1,6 +1,6 @@
-//! How this node is doing, in one look: for its own API, for metrics, and for other members that are asked about all.
+//! Collects the status of this node for the API, metrics and other members.
 //!
-//! It is asked for when something is wrong. So nothing here waits for long, and what does not answer is left out.
+//! It is needed most when something is wrong, so it never waits long and omits what does not respond.
 
 use arc_swap::ArcSwap;
 use muster_access::Access;
@@ -17,70 +17,61 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How a node is doing, as its API says it.
+/// Requests a member's status.
 pub(crate) const STATUS: Subject = Subject { name: "status", is_old: false };
 
-/// Time for the naming loop to say its numbers.
 const NUMBERS_MOST: Duration = Duration::from_secs(2);
-/// How long a measurement of the log counts. It reads all of it.
+/// Measuring the log reads all of it, so the result is cached.
 const MEASURED_FOR: Duration = Duration::from_secs(60);
 
-/// What is looked at.
 pub(crate) struct Parts {
-    /// what the node says of itself
     pub(crate) status: Arc<NodeStatus>,
-    /// the durable rows
     pub(crate) store: Store,
     /// Knows which clients fail to authenticate.
     pub(crate) access: Access,
-    /// the file that they are in
     pub(crate) data_file: PathBuf,
-    /// the numbers of the registry
     pub(crate) naming: NamingHandle,
-    /// the plugins
     pub(crate) plugins: PluginHost,
-    /// the member list; this node is the first
+    /// The member list; this node is the first.
     pub(crate) members: Arc<ArcSwap<Vec<Member>>>,
 }
 
-/// See the module. Cheap to clone.
+/// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Overview(Arc<Inner>);
 
 struct Inner {
     parts: Parts,
-    /// the term at the start
+    /// The Raft term at startup.
     first_term: u64,
     log: Mutex<Measured>,
 }
 
-/// The size of the log when it was last looked at.
 #[derive(Clone, Copy, Default)]
 struct Measured {
     at: Option<Instant>,
     bytes: Option<u64>,
 }
 
-/// The durable data of this node and the group they belong to.
+/// The state of the store and its Raft group.
 pub(crate) struct Durable {
     pub(crate) raft: RaftStatus,
     pub(crate) progress: Progress,
-    /// terms that began since the start of this node: each is an election, won or not
+    /// Terms that began since startup.
     pub(crate) elections: u64,
-    /// whether writes are possible; the status of the node says why not
     pub(crate) writable: bool,
     pub(crate) disk: Disk,
 }
 
-/// Sizes in bytes; none where they cannot be told.
+/// Sizes in bytes; `None` where unknown.
 pub(crate) struct Disk {
-    /// the data file, which holds log, rows and snapshot
+    /// The data file.
     pub(crate) file: Option<u64>,
-    /// the entries of the log, at most a minute ago
+    /// The log entries; up to a minute old.
     pub(crate) log: Option<u64>,
-    /// what the node may still write where the data file is
+    /// Free space on the data file's file system.
     pub(crate) free: Option<u64>,
-    /// size of that file system
+    /// Size of that file system.
     pub(crate) total: Option<u64>,
 }
 
@@ -96,7 +87,6 @@ impl Overview {
         Self(Arc::new(Inner { parts, first_term, log: Mutex::default() }))
     }
 
-    /// The durable data.
     pub(crate) async fn durable(&self) -> Durable {
         let Parts { status, store, .. } = &self.0.parts;
         let (progress, disk) = tokio::join!(store.progress(), self.disk());
@@ -110,13 +100,13 @@ impl Overview {
         }
     }
 
-    /// The numbers of the registry; none when the naming loop does not get round to it.
+    /// Returns the naming statistics, or `None` on a timeout.
     pub(crate) async fn numbers(&self) -> Option<Counters> {
         let asked = self.0.parts.naming.step(|naming, _| naming.counters());
         timeout(NUMBERS_MOST, asked).await.ok()?.ok()
     }
 
-    /// All of it, as the API says it.
+    /// Returns the status as the API shows it.
     pub(crate) async fn shown(&self) -> Value {
         let (durable, numbers) = tokio::join!(self.durable(), self.numbers());
         let Parts { status, store, plugins, members, .. } = &self.0.parts;
@@ -157,7 +147,7 @@ impl Overview {
         }
     }
 
-    /// Whoever comes while it is being measured gets the former size.
+    /// Concurrent callers get the previous size while it is being measured.
     async fn log_bytes(&self) -> Option<u64> {
         let now = Instant::now();
         {
@@ -169,7 +159,7 @@ impl Overview {
         }
         match self.0.parts.store.log_bytes().await {
             Ok(bytes) => self.log().bytes = Some(bytes),
-            Err(error) => tracing::warn!(%error, "the log cannot be measured"),
+            Err(error) => tracing::warn!(%error, "failed to measure the Raft log"),
         }
         self.log().bytes
     }

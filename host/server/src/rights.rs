@@ -1,19 +1,20 @@
-//! Every API of a node with the right that it needs, as the manual lists them; a test holds that against what a node answers.
+//! The permission that each API requires, read from the manual. A test compares the table with a running
+//! node.
 
 const TABLE: &str = include_str!("../RIGHTS.md");
 
-/// One of them.
+/// One API and its required permission.
 #[derive(Clone, Copy, Debug)]
 pub struct Api {
-    /// a method of HTTP, `ANY`, or `gRPC`
+    /// An HTTP method, `ANY`, or `gRPC`.
     pub asked: &'static str,
-    /// a path without the context path, or the type of a request
+    /// A path without the context path, or a gRPC request type.
     pub what: &'static str,
-    /// such as `write configs`
+    /// For example `write configs`.
     pub right: &'static str,
 }
 
-/// All of them, by path.
+/// Returns all APIs, sorted by path.
 pub fn apis() -> impl Iterator<Item = Api> {
     let cell = |text: &'static str| text.trim().trim_matches('`');
     TABLE.lines().filter_map(move |line| {

@@ -57,8 +57,8 @@ pub(crate) const REQUESTS: &[&str] = &[
     "SubscribeServiceRequest",
 ];
 
-/// Whether this HTTP route is served. Those about members and the Raft group all are: they show and repair what keeps a member
-/// from loading.
+/// Returns whether this HTTP route is served. All member and Raft routes are, since they diagnose and repair
+/// a member that does not load.
 pub(crate) fn has_route(method: &str, path: &str, right: Right) -> bool {
     let is_listed = |listed: &&str| listed.split_once(' ') == Some((method, path));
     matches!(right, Right::To(_, Thing::Members)) || ABOUT_THE_NODE.iter().chain(INSTANCES).any(is_listed)

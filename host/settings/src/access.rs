@@ -1,4 +1,4 @@
-//! `[access]`: who may do what.
+//! `[access]`: authentication.
 
 use super::reader::Section;
 use super::values::words;
@@ -8,22 +8,22 @@ use std::time::Duration;
 /// `[access]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Whether clients have to log in.
+    /// Whether clients must authenticate.
     pub clients: Entry,
-    /// Whether those have to who administer the cluster from elsewhere, before there is an administrator.
+    /// Whether remote administration requires authentication while no administrator exists yet.
     pub administration: Entry,
-    /// How long a login lasts. Source: Nacos `nacos.core.auth.plugin.nacos.token.expire.seconds`.
+    /// Lifetime of a login token. Source: Nacos `nacos.core.auth.plugin.nacos.token.expire.seconds`.
     pub token_life: Duration,
-    /// The password of a first administrator, `nacos`, who is there from the start: the text itself, or `secret:NAME`.
+    /// Password of the initial administrator, `nacos`: a literal or `secret:NAME`.
     pub first_password: Option<Secret>,
 }
 
-/// Who is let in.
+/// Whether authentication is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// everybody
+    /// No authentication.
     Open,
-    /// who has logged in, or has a key
+    /// A login or an access key is required.
     Login,
 }
 

@@ -1,4 +1,4 @@
-//! `[cluster]`: how the members of a cluster reach and trust each other.
+//! `[cluster]`: connections and authentication between members.
 
 use super::reader::Section;
 use muster_base::secret::Secret;
@@ -8,13 +8,13 @@ use std::num::NonZeroUsize;
 /// `[cluster]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cluster {
-    /// What all members know and nobody else does: the text itself, or `secret:NAME`.
+    /// The secret shared by all members: a literal or `secret:NAME`.
     pub secret: Option<Secret>,
-    /// Address and port for the other members; none means the IP address of `http.bind` and its port plus 1001.
-    /// Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
+    /// Address of the member port. Defaults to `http.bind` with its port plus 1001. Source: Nacos
+    /// `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
     pub bind: Option<SocketAddr>,
-    /// How many members there have to be before they found the Raft group, which happens once. None: all of the
-    /// list, and at least two.
+    /// Number of members needed to bootstrap the Raft group. Defaults to all listed members, and at least
+    /// two.
     pub expect: Option<NonZeroUsize>,
 }
 

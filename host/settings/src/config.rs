@@ -9,15 +9,15 @@ use std::time::Duration;
 /// `[config]`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// How long changes of the past are kept. Source: Nacos `nacos.config.retention.days` (30).
+    /// Retention period of the history. Source: Nacos `nacos.config.retention.days` (30).
     pub history: Duration,
     /// Most bytes of texts of the past, of all configurations together. The largest namespace loses its oldest first.
     pub history_size: Bytes,
-    /// Texts that are kept in memory for the next reader.
+    /// Size of the in-memory content cache.
     pub cache: Bytes,
     /// Maximum number of configuration listeners from one address, over all its connections and long polls.
     pub max_listeners_per_client: usize,
-    /// What becomes of texts that are not what their type says: `syntax`, and `[[config.rule]]` for some of them.
+    /// How content with syntax errors is handled: `syntax`, overridden by `[[config.rule]]`.
     pub syntax: SyntaxRules,
 }
 

@@ -1,7 +1,7 @@
-//! How much is logged: a level, or directives for modules.
+//! Parses `log.level`: a level, or per-module directives.
 //!
-//! The log's own parser takes every word that is no level for a module whose messages are wanted, all others being
-//! switched off: `warning` would silence a node. So words are judged here.
+//! `EnvFilter` treats any unknown word as a module name and disables all other logging, so `warning` would
+//! silence a node. Levels are therefore validated here.
 
 use super::reader::nearest;
 use super::tree::Node;
@@ -9,7 +9,7 @@ use super::values::FromSetting;
 use tracing_subscriber::EnvFilter;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
-/// What other loggers call them.
+/// Level names used by other loggers.
 const ALIASES: [(&str, &str); 4] =
     [("err", "error"), ("fatal", "error"), ("critical", "error"), ("warning", "warn")];
 
@@ -79,7 +79,7 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_rollout::story", &["muster_rollout::history"]),
 ];
 
-/// Directives that the log's parser reads as they were meant.
+/// Validated and normalised directives for `EnvFilter`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Directives(pub(super) String);
 
@@ -103,11 +103,12 @@ impl FromSetting for Directives {
     }
 }
 
-/// One directive: `level`, `target=level`, or `target[span]=level`. An error is a hint, to be put after what is wanted.
+/// Parses one directive: `level`, `target=level` or `target[span]=level`. The error is a hint to append to
+/// the expected form.
 fn directive(piece: &str) -> Result<String, String> {
     let (target, word) = match piece.rsplit_once('=') {
         Some((target, word)) if !word.contains(']') => (Some(target.trim()), word.trim()),
-        _ if piece.contains('[') => return Ok(piece.to_owned()), // all levels of a span
+        _ if piece.contains('[') => return Ok(piece.to_owned()), // All levels of a span.
         _ => (None, piece),
     };
     let level = level(word).ok_or_else(|| match nearest(word, &LEVELS) {

@@ -14,22 +14,21 @@ pub const GRPC_OFFSET: u16 = 1_000;
 /// `[grpc]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grpc {
-    /// Whether there is one at all.
+    /// Whether the gRPC port is open.
     pub enabled: bool,
-    /// Address and port; none means the IP address of `http.bind` and its port plus 1000, which is where all SDKs
-    /// look for it.
+    /// Listen address. Defaults to `http.bind` with its port plus 1000, where all SDKs expect it.
     pub bind: Option<SocketAddr>,
-    /// Address and port for other members; none means there is no such port. Source: Nacos
+    /// Listen address for other members; `None` disables it. Source: Nacos
     /// `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET` (the main port plus 1001).
     pub cluster_bind: Option<SocketAddr>,
-    /// Largest message of a client. Source: Nacos `…remote.server.grpc.sdk.max-inbound-message-size` (10 MiB,
-    /// which a configuration alone may have).
+    /// Maximum size of a client message. Source: Nacos `…remote.server.grpc.sdk.max-inbound-message-size` (10
+    /// MiB, which a configuration alone may reach).
     pub max_message: Bytes,
-    /// Bytes of requests that are received or answered at a time, of all clients; more are refused.
+    /// Maximum total size of the requests in flight from all clients. Further ones are refused.
     pub max_held: Bytes,
-    /// Connections at a time; one more is closed at once.
+    /// Maximum number of connections. Further ones are closed immediately.
     pub max_connections: NonZeroUsize,
-    /// Connections of one client address at a time.
+    /// Maximum number of connections per client address.
     pub max_connections_per_client: NonZeroUsize,
     /// `[grpc.tls]`
     pub tls: PortTls,
@@ -40,17 +39,17 @@ pub struct Grpc {
 pub struct PortTls {
     /// Whether clients are served over TLS.
     pub enabled: bool,
-    /// PEM file with the server's certificate and those of its issuers.
+    /// PEM file with the server's certificate chain.
     pub certificate: Option<PathBuf>,
-    /// PEM file with the key of the certificate, not encrypted.
+    /// PEM file with the unencrypted private key.
     pub key: Option<PathBuf>,
-    /// Whether a client without TLS is served on the same port, too.
+    /// Whether the same port also accepts plaintext connections.
     pub plaintext: bool,
-    /// Whether a client needs a certificate, issued by one of `client_ca`.
+    /// Whether clients must present a certificate issued by `client_ca`.
     pub mutual: bool,
-    /// PEM file with the certificates of those who issue certificates to clients.
+    /// PEM file with the CA certificates for client authentication.
     pub client_ca: Option<PathBuf>,
-    /// Oldest version of TLS.
+    /// Minimum TLS version.
     pub min_version: TlsVersion,
 }
 
@@ -68,7 +67,7 @@ words!(TlsVersion { "1.2" => TlsVersion::Tls12, "1.3" => TlsVersion::Tls13 });
 static FROM_12: [&SupportedProtocolVersion; 2] = [&TLS12, &TLS13];
 
 impl TlsVersion {
-    /// This version and what is newer.
+    /// Returns this version and all newer ones.
     pub fn versions(self) -> &'static [&'static SupportedProtocolVersion] {
         match self {
             Self::Tls12 => &FROM_12,
@@ -111,7 +110,7 @@ impl PortTls {
         }
     }
 
-    /// The files that are named.
+    /// Returns the configured file paths.
     pub(super) fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         [&mut self.certificate, &mut self.key, &mut self.client_ca].into_iter().flatten()
     }

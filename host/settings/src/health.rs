@@ -1,4 +1,4 @@
-//! `[health]`: how persistent instances are checked.
+//! `[health]`: health checks of persistent instances.
 
 use super::reader::Section;
 use super::tree::Node;
@@ -14,14 +14,14 @@ use std::time::Duration;
 /// `[health]`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Health {
-    /// Numbers for every check, and those of `[[health.rule]]` for some of them. What no rule says comes from
-    /// the switches, which have Nacos's defaults.
+    /// Parameters for all checks, overridden by `[[health.rule]]`. Unset ones come from the switches, which
+    /// have Nacos's defaults.
     pub rules: Rules,
-    /// Whom this node may dial for them.
+    /// The allow-list of probe targets.
     pub targets: Targets,
-    /// Checks that run at a time on this node.
+    /// Maximum number of concurrent probes on this node.
     pub max_in_flight: NonZeroUsize,
-    /// Checks that run at a time against one IP address or host name.
+    /// Maximum number of concurrent probes per IP address or host name.
     pub max_in_flight_per_host: NonZeroUsize,
 }
 
@@ -49,7 +49,7 @@ impl Health {
         }
     }
 
-    /// How many checks may run at once, as the rules want it.
+    /// Returns the concurrency limits for the probe scheduler.
     pub fn limits(&self) -> ProbeLimits {
         ProbeLimits { node: self.max_in_flight.get(), host: self.max_in_flight_per_host.get() }
     }
@@ -74,7 +74,7 @@ impl FromSetting for Targets {
     }
 }
 
-/// Where a rule applies, with a problem when it names nothing: then it belongs into `[health]`.
+/// Reads the scope of a rule. An empty scope is an error: such settings belong in `[health]`.
 fn scope(section: &mut Section<'_>) -> Scope {
     let scope = Scope {
         namespace: section.optional("namespace"),
@@ -83,7 +83,7 @@ fn scope(section: &mut Section<'_>) -> Scope {
         cluster: section.optional("cluster"),
     };
     if scope == Scope::default() {
-        section.problem("service", "one of namespace, group, service and cluster must be set; what is meant for all belongs into [health]");
+        section.problem("service", "one of namespace, group, service and cluster must be set; settings for all checks belong in [health]");
     }
     scope
 }
@@ -125,7 +125,7 @@ fn layer(section: &mut Section<'_>) -> Layer {
     layer
 }
 
-/// A duration of the settings in the rules' unit.
+/// Converts a duration to [`Millis`], saturating.
 pub fn millis(duration: Duration) -> Millis {
     Millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }

@@ -9,27 +9,27 @@ use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Bounds of anything a client may make us wait for.
+/// Allowed range of client timeouts.
 const WAIT: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(3600);
 
 /// `[http]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Http {
-    /// Address and port of all HTTP APIs. Port 0 takes a free one, which the ready line names.
+    /// Listen address of all HTTP APIs. Port 0 picks a free port, which is printed in the ready line.
     pub bind: SocketAddr,
-    /// In front of every path, beginning with `/`; empty for none.
+    /// Prefix of every path, starting with `/`; empty for none.
     pub context_path: String,
-    /// Whose word on the address of a client is taken.
+    /// Proxies that are trusted to report the client's address.
     pub proxies: Targets,
-    /// Largest request body.
+    /// Maximum size of a request body.
     pub max_body: Bytes,
     /// Connections at a time; beyond that, the address with the most gives one up.
     pub max_connections: NonZeroUsize,
-    /// Time for a client to send the head of a request.
+    /// Timeout for receiving the request headers.
     pub header_timeout: Duration,
-    /// Time for a request from its head to its answer.
+    /// Timeout from the request headers to the response.
     pub request_timeout: Duration,
-    /// From a stop signal until the process ends, whatever is still running.
+    /// Maximum time from a stop signal until the process exits.
     pub grace: Duration,
     /// `[http.tls]`
     pub tls: PortTls,
@@ -84,11 +84,12 @@ impl Http {
 /// `[udp]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Udp {
-    /// Address and port that pushes leave from; none means the IP address of `http.bind` and any free port.
+    /// Source address of pushes. Defaults to the IP address of `http.bind` and any free port.
     pub bind: Option<SocketAddr>,
-    /// Silence after which a packet is sent again, once. Source: Nacos `Constants.ACK_TIMEOUT_NANOS` (10 s).
+    /// Time after which an unacknowledged packet is resent, once. Source: Nacos `Constants.ACK_TIMEOUT_NANOS`
+    /// (10 s).
     pub ack_timeout: Duration,
-    /// Packets that wait for an acknowledgement; beyond it the oldest is given up.
+    /// Maximum number of unacknowledged packets. The oldest is dropped.
     pub max_pending: NonZeroUsize,
 }
 

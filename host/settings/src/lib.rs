@@ -1,9 +1,9 @@
-//! The settings of a node: typed, read once, judged as a whole before anything is opened.
+//! The settings of a node: typed, read once, and fully validated before anything is opened.
 //!
-//! A file in TOML (documented in `host/server/reference.toml`), with environment variables laid over it:
-//! `MUSTER_HTTP__BIND` sets `http.bind`. What is unknown or does not fit is an error that names the key, where
-//! it was written, and what would be right; nothing falls back to a default silently. Relative paths start at
-//! the folder of the file. This is also the only place that reads the environment.
+//! They come from a TOML file (documented in `host/server/reference.toml`), overridden by environment
+//! variables: `MUSTER_HTTP__BIND` sets `http.bind`. An unknown or invalid value is an error that names the
+//! key, its location and the expected form; nothing silently falls back to a default. Relative paths are
+//! resolved against the file's directory. This is also the only place that reads the environment.
 
 mod access;
 mod cluster;
@@ -52,7 +52,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// Everything a node can be told.
+/// All settings of a node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settings {
     /// `[node]`
@@ -91,37 +91,37 @@ pub struct Settings {
     pub log: Log,
     /// `[compat]`
     pub compat: Compat,
-    /// The folder of the file, where relative paths start.
+    /// The directory of the file, against which relative paths are resolved.
     pub folder: PathBuf,
-    /// The file, for those of them that are read again while the node runs; none when there was no file.
+    /// The settings file, if any. Some settings are reloaded from it at runtime.
     pub file: Option<PathBuf>,
-    /// What is not wrong, but most likely not what was meant; a sentence each.
+    /// Warnings about likely mistakes, one sentence each.
     pub hints: Vec<String>,
 }
 
-/// Why settings were not accepted.
+/// Error returned when the settings cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingsError {
     /// The file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Unreadable {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// It can be read, but something in it or in the environment is wrong.
+    /// The file or the environment contains invalid settings.
     #[error(transparent)]
     Wrong(#[from] Problems),
 }
 
-/// All that is wrong with the settings, one line each.
+/// All errors in the settings, displayed one per line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problems {
-    /// The file's name, or what stands for it.
+    /// The file name, or a placeholder.
     pub file: String,
-    /// At least one.
+    /// The errors; never empty.
     pub problems: Vec<Problem>,
 }
 
@@ -147,21 +147,21 @@ impl fmt::Display for Problems {
 }
 
 impl Settings {
-    /// Reads the file at `path` with the process's environment over it.
+    /// Reads the file at `path` and applies the environment overrides.
     ///
     /// # Errors
-    /// The file is unreadable, or something is wrong with what it says.
+    /// The file is unreadable or the settings are invalid.
     pub fn load(path: &Path) -> Result<Self, SettingsError> {
         let unreadable = |source| SettingsError::Unreadable { path: path.to_owned(), source };
         let bytes = std::fs::read(path).map_err(unreadable)?;
         let text = String::from_utf8(unmarked(&bytes).into_owned()).map_err(|_| {
             unreadable(std::io::Error::new(
                 std::io::ErrorKind::InvalidData,
-                "it is not UTF-8 text; save it as UTF-8",
+                "not valid UTF-8; save it as UTF-8",
             ))
         })?;
         let mut settings = Self::parse(&path.display().to_string(), &text, environment())?;
-        // The parent of a bare file name is empty, which is no folder to open.
+        // The parent of a bare file name is empty and cannot be opened.
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
         settings.start_paths_at(folder.unwrap_or_else(|| Path::new(".")));
         settings.split_member_file();
@@ -169,10 +169,10 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Reads `text`, with `variables` over it. `file` is only named in errors.
+    /// Parses `text` and applies `variables` as overrides. `file` is used only in errors.
     ///
     /// # Errors
-    /// All that is wrong.
+    /// Returns all errors found.
     pub fn parse(
         file: &str,
         text: &str,
@@ -227,8 +227,8 @@ impl Settings {
         if settings.is_clustered() && settings.plugins.unsigned == Some(Unsigned::Allow) {
             root.problem(
                 "plugins.unsigned",
-                "\"allow\" is for a node that is alone. For a member of a cluster: sign the plugins and list the key in \
-                 plugins.trust-keys (`muster plugin sign`), or write \"warn\"",
+                "\"allow\" is only for standalone nodes. On a cluster member, sign the plugins \
+                 (`muster plugin sign`) and add the key to plugins.trust-keys, or use \"warn\"",
             );
         }
         for (is_wanted, key, offset) in [
@@ -238,7 +238,7 @@ impl Settings {
             let port = settings.http.bind.port();
             if is_wanted && port.checked_add(offset).is_none() {
                 let message =
-                    format!("there is no port {offset} above {port}: choose a lower one, or set {key}");
+                    format!("port {port} plus {offset} is out of range; choose a lower port, or set {key}");
                 root.problem("http.bind", message);
             }
         }
@@ -246,8 +246,8 @@ impl Settings {
         settings
     }
 
-    /// Variables that would set something if they had one more underscore. Others that begin like ours are left alone, and so
-    /// are those that a secret is read from.
+    /// Returns hints for variables that lack a double underscore. Ignores other variables with our prefix and
+    /// those that hold a secret.
     fn overlooked(&self, variables: &[(String, String)], notes: &Notes) -> Vec<String> {
         let known = notes.known.borrow();
         let is_secret = |name: &String| {
@@ -256,7 +256,7 @@ impl Settings {
         let names = variables.iter().map(|(name, _)| name).filter(|name| !is_secret(name));
         let hint = |name: &String| {
             let meant = tree::meant(name, known.iter())?;
-            Some(format!("the environment variable {name} sets nothing; did you mean {meant}?"))
+            Some(format!("the environment variable {name} has no effect; did you mean {meant}?"))
         };
         names.filter_map(hint).collect()
     }
@@ -276,7 +276,8 @@ impl Settings {
         self.folder = folder.to_owned();
     }
 
-    /// Lookups read files of one folder only: the settings' own, or that of a file which is named in full.
+    /// Splits an absolute member file path into directory and name, because a lookup can read from only one
+    /// directory (by default that of the settings).
     fn split_member_file(&mut self) {
         let Some(file) = self.lookup.settings.get_mut("file") else { return };
         let path = PathBuf::from(&*file);
@@ -288,18 +289,18 @@ impl Settings {
         }
     }
 
-    /// Whether the node may have other members beside it.
+    /// Returns whether the node can have other members.
     pub fn is_clustered(&self) -> bool {
         self.lookup.kind != STANDALONE && self.cluster.secret.is_some()
     }
 
-    /// Where compiled plugins are kept.
+    /// Returns the cache directory for compiled plugins.
     pub fn plugin_cache(&self) -> PathBuf {
         self.plugins.cache_dir.clone().unwrap_or_else(|| self.node.data_dir.join("plugin-cache"))
     }
 }
 
-/// The environment of this process; variables that are not Unicode cannot be ours and are left out.
+/// Returns the process environment, without variables that are not Unicode.
 fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

@@ -1,16 +1,16 @@
-//! `[limits]`: how often one address may ask.
+//! `[limits]`: rate limits per client address.
 
 use super::reader::Section;
 use super::values::FromSetting;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-/// `[limits]`, all in requests a second.
+/// `[limits]`, in requests per second.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Of all kinds together; none means any number.
+    /// Limit for all requests together; `None` means unlimited.
     pub client: Option<NonZeroU32>,
-    /// Of single APIs, by `METHOD /path`, `/path`, or the type of a gRPC request.
+    /// Limits for single APIs, keyed by `METHOD /path`, `/path` or gRPC request type.
     pub apis: BTreeMap<String, NonZeroU32>,
 }
 

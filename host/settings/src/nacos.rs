@@ -1,8 +1,8 @@
-//! Nacos's property names, for people who bring their settings along: each leads to its place in Muster.
+//! Maps Nacos property names to Muster settings, for error hints.
 
 use super::tree::{Entry, Node, Place};
 
-/// What to write instead of the Nacos property `name`; none when it is not one.
+/// Returns what to use instead of the Nacos property `name`, or `None` if it is not one.
 pub(super) fn hint(name: &str) -> Option<String> {
     let exact = RENAMED.iter().find(|(nacos, _)| *nacos == name).map(|(_, hint)| (*hint).to_owned());
     exact.or_else(|| {
@@ -27,23 +27,23 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.member.list", "write lookup.type = \"file\" and list the members in that file"),
     (
         "nacos.core.address-server.retry",
-        "there is no such number: a failing source is asked again; see [lookup]",
+        "there is no retry count: a failing source is always retried; see [lookup]",
     ),
     (
         "address.server.domain",
-        "write lookup.type = \"address-server\" and its address into [lookup.settings]",
+        "write lookup.type = \"address-server\" and put its address in [lookup.settings]",
     ),
-    ("address.server.port", "write lookup.type = \"address-server\" and its address into [lookup.settings]"),
-    ("address.server.url", "write lookup.type = \"address-server\" and its address into [lookup.settings]"),
+    ("address.server.port", "write lookup.type = \"address-server\" and put its address in [lookup.settings]"),
+    ("address.server.url", "write lookup.type = \"address-server\" and put its address in [lookup.settings]"),
     ("nacos.core.auth.enabled", "write access.clients = \"login\""),
     ("nacos.core.auth.plugin.nacos.token.expire.seconds", "write access.token-ttl = \"5h\""),
     ("nacos.core.auth.default.token.expire.seconds", "write access.token-ttl = \"5h\""),
     (
         "nacos.core.auth.plugin.nacos.token.secret.key",
-        "there is none to choose: the cluster draws what it signs tokens with; remove it",
+        "the cluster generates its own token signing key; remove it",
     ),
-    ("nacos.core.auth.server.identity.key", "members know each other by cluster.secret; remove it"),
-    ("nacos.core.auth.server.identity.value", "members know each other by cluster.secret; remove it"),
+    ("nacos.core.auth.server.identity.key", "members authenticate with cluster.secret; remove it"),
+    ("nacos.core.auth.server.identity.value", "members authenticate with cluster.secret; remove it"),
     ("nacos.remote.server.rpc.tls.enableTls", "write grpc.tls.enabled"),
     ("nacos.remote.server.rpc.tls.compatibility", "write grpc.tls.plaintext"),
     ("nacos.remote.server.rpc.tls.mutualAuthEnable", "write grpc.tls.mutual and grpc.tls.client-ca"),
@@ -51,7 +51,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.remote.server.rpc.tls.certPrivateKey", "write grpc.tls.key"),
     (
         "nacos.remote.server.rpc.tls.certPrivateKeyPassword",
-        "the key must not have one: write grpc.tls.key and take it off",
+        "the key must not be encrypted: remove its password and write grpc.tls.key",
     ),
     ("nacos.remote.server.rpc.tls.trustCollectionCertFile", "write grpc.tls.client-ca"),
     ("nacos.remote.server.rpc.tls.protocols", "write grpc.tls.min-version"),
@@ -63,7 +63,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.naming.clean.empty-service.interval", "write naming.empty-service-interval = \"60s\""),
     ("nacos.naming.clean.empty-service.expired-time", "write naming.empty-service-expiry = \"60s\""),
     ("nacos.naming.clean.expired-metadata.expired-time", "write naming.metadata-expiry = \"60s\""),
-    ("nacos.naming.clean.expired-metadata.interval", "it is fixed; see naming.metadata-expiry"),
+    ("nacos.naming.clean.expired-metadata.interval", "this interval is not configurable; see naming.metadata-expiry"),
     ("nacos.core.api.compatibility.client.enabled", "write compat.client"),
     ("nacos.core.api.compatibility.admin.enabled", "write compat.admin"),
     ("nacos.core.api.compatibility.console.enabled", "write compat.console"),
@@ -71,15 +71,15 @@ const RENAMED: &[(&str, &str)] = &[
         "nacos.core.protocol.raft.data.snapshot_interval_secs",
         "write raft.snapshot-after, which counts entries",
     ),
-    ("spring.datasource.platform", "there is no outside database: data live in node.data-dir"),
-    ("spring.sql.init.platform", "there is no outside database: data live in node.data-dir"),
+    ("spring.datasource.platform", "there is no external database: data is stored in node.data-dir"),
+    ("spring.sql.init.platform", "there is no external database: data is stored in node.data-dir"),
     ("logging.level.root", "write log.level"),
 ];
 
-/// Names that start so belong to Nacos or its framework.
+/// Prefixes of Nacos and Spring properties.
 const PREFIXES: &[&str] = &["nacos.", "server.", "spring.", "management.", "db.", "logging."];
 
-/// Calls `found` with every value below `entry` and its dotted name.
+/// Calls `visit` with the dotted name and location of every value below `entry`.
 pub(super) fn leaves(path: &str, entry: &Entry, found: &mut dyn FnMut(&str, &Place)) {
     match &entry.node {
         Node::Table(table) => {

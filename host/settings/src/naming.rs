@@ -1,4 +1,4 @@
-//! `[naming]`: the registry's own rules.
+//! `[naming]`: behaviour of the service registry.
 
 use super::health::millis;
 use super::reader::Section;
@@ -12,29 +12,31 @@ use std::time::Duration;
 /// `[naming]`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Naming {
-    /// From a change to the push that tells of it; changes in between travel along.
-    /// Source: Nacos `nacos.naming.push.pushTaskDelay`.
+    /// Delay from a change to its push; changes in between are coalesced. Source: Nacos
+    /// `nacos.naming.push.pushTaskDelay`.
     pub push_delay: Duration,
-    /// How long after a start instances of before are shown, and lists are not pushed that are empty only because
-    /// nobody has registered yet.
+    /// How long after startup last-known instances are served, and lists that are empty only because no
+    /// client has re-registered are not pushed.
     pub restart_hold: Duration,
     /// How long the instances of a member's gRPC connections stay listed after it shut down or restarted.
     pub reconnect_grace: Duration,
-    /// How often empty services are looked for. Source: Nacos `nacos.naming.clean.empty-service.interval`.
+    /// Interval between scans for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Duration,
-    /// How long a service stays without publishers. Source: `nacos.naming.clean.empty-service.expired-time`.
+    /// How long a service without publishers is retained. Source:
+    /// `nacos.naming.clean.empty-service.expired-time`.
     pub empty_service_expiry: Duration,
     /// How long metadata outlives its service or instance.
     /// Source: Nacos `nacos.naming.clean.expired-metadata.expired-time`.
     pub metadata_expiry: Duration,
-    /// Whether silent instances are removed, beside turning unhealthy. Source: Nacos `expireInstance`.
+    /// Whether instances without heartbeats are removed as well as marked unhealthy. Source: Nacos
+    /// `expireInstance`.
     pub expire_instance: bool,
-    /// Whether names and addresses of requests are checked. Source: `nacos.core.param.check.enabled`.
+    /// Whether names and addresses in requests are validated. Source: `nacos.core.param.check.enabled`.
     pub param_check: bool,
-    /// Most characters in all keys and values of an instance's metadata together.
-    /// Source: Nacos `nacos.naming.service.metadata.length`.
+    /// Maximum total characters in the keys and values of an instance's metadata. Source: Nacos
+    /// `nacos.naming.service.metadata.length`.
     pub metadata_limit: usize,
-    /// What is shown when too few instances are healthy.
+    /// Behaviour when too few instances are healthy.
     pub protection: Protection,
     /// Limits on what clients accumulate.
     pub quotas: Quotas,
@@ -118,7 +120,7 @@ impl Naming {
         }
     }
 
-    /// These settings as the rules want them; what they leave out has its default.
+    /// Converts the settings to options for the naming core. Other options have their defaults.
     pub fn options(&self) -> Options {
         Options {
             push_delay: millis(self.push_delay),

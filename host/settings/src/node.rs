@@ -1,4 +1,4 @@
-//! `[node]`, `[raft]`, `[log]` and `[compat]`: what this process is and what it writes.
+//! `[node]`, `[raft]`, `[log]` and `[compat]`: identity, storage, logging and legacy APIs.
 
 use super::directives::Directives;
 use super::reader::Section;
@@ -9,13 +9,13 @@ use std::path::PathBuf;
 /// `[node]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Where everything durable lives; one node at a time.
+    /// Directory for all durable data. Only one node can use it at a time.
     pub data_dir: PathBuf,
-    /// IP address or host name by which clients and other members reach this node; none means that of
-    /// `http.bind`, or the machine's own when that is unspecified.
+    /// IP address or host name advertised to clients and other members. Defaults to that of `http.bind`, or
+    /// the machine's own if that is unspecified.
     pub address: Option<String>,
-    /// Identity in the replicated log of a node that is alone, kept for the life of the data directory; none means that
-    /// of the data directory, which is 1 when it is new. Members have drawn theirs.
+    /// Raft id of a standalone node, fixed for the lifetime of the data directory. Defaults to the stored id,
+    /// or 1 for a new directory. Cluster members have random ids.
     pub id: Option<NonZeroU64>,
 }
 
@@ -48,7 +48,7 @@ fn is_host(text: &str) -> bool {
 /// `[raft]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Raft {
-    /// Entries of the log after which a snapshot is taken and the log is cut.
+    /// Number of log entries after which a snapshot is taken and the log is compacted.
     pub snapshot_after: NonZeroU64,
 }
 
@@ -69,17 +69,17 @@ impl Raft {
 pub struct Log {
     /// `error` to `trace`, or directives such as `info,muster::http=debug`.
     pub level: String,
-    /// How lines look.
+    /// Output format.
     pub format: LogFormat,
 }
 
-/// How log lines look.
+/// Format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -99,7 +99,7 @@ impl Log {
     }
 }
 
-/// `[compat]`: the APIs of older generations, each of which can be switched off (N190).
+/// `[compat]`: legacy APIs, each of which can be disabled (N190).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compat {
     /// v1 and v2 client APIs.

@@ -1,4 +1,4 @@
-//! Passwords by name. They leave this module only towards the plugin that is called with them.
+//! Named secrets. Their values are passed only to the plugin that is called with them.
 
 use arc_swap::ArcSwap;
 use muster_base::secret::{Secret, SecretSource, variable};
@@ -9,47 +9,47 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Why a secret is not there.
+/// Error returned when a secret is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     /// Its file cannot be read.
     #[error("secrets.{name}: cannot read {}: {source}", path.display())]
     File {
-        /// the secret
+        /// Secret name.
         name: String,
-        /// its file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
     /// Its environment variable is not set.
     #[error("secrets.{name}: the environment variable {variable} is not set")]
     Variable {
-        /// the secret
+        /// Secret name.
         name: String,
-        /// its variable
+        /// The variable.
         variable: String,
     },
-    /// Several are not there.
+    /// Several secrets are unavailable.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Several(Vec<Self>),
-    /// Nobody defined it.
+    /// The secret is not defined.
     #[error("there is no secret named {name:?}; add it to [secrets]")]
     Unknown {
-        /// the name that was referred to
+        /// The referenced name.
         name: String,
     },
-    /// The operator lets the plugin have none of this name, whether or not there is one.
+    /// The secret is not granted to the plugin. Does not reveal whether it exists.
     #[error(
-        "{plugin} may not have the secret {name:?}; if it may, add to [plugins.grants.{plugin}] in the node's \
-         settings: secrets = [{name:?}]{}",
+        "{plugin} is not granted the secret {name:?}; to grant it, add to [plugins.grants.{plugin}] \
+         in the node's settings: secrets = [{name:?}]{}",
         command(plugin, name)
     )]
     NotGranted {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// the name that was referred to
+        /// The referenced name.
         name: String,
     },
 }
@@ -57,16 +57,16 @@ pub enum SecretError {
 /// The secrets of this node.
 #[derive(Clone, Debug, Default)]
 pub struct Secrets {
-    /// as they were last read
+    /// The values last loaded.
     all: Arc<ArcSwap<BTreeMap<String, Secret>>>,
     granted: Arc<ArcSwap<SecretGrants>>,
 }
 
-/// Which secrets health checks may have, by the name of the check.
+/// The secrets granted to each health check, by check name.
 pub type SecretGrants = BTreeMap<String, BTreeSet<String>>;
 
-/// The same by the command line, on all members. A name that a shell could take for something else is of whoever
-/// registers services, and not repeated where it may be pasted.
+/// Returns a hint with the `plugin grant` command. The names come from whoever registers a service, so the
+/// hint is omitted if they are unsafe to paste into a shell.
 fn command(plugin: &str, name: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let is_plain =
@@ -79,10 +79,10 @@ fn command(plugin: &str, name: &str) -> String {
 }
 
 impl Secrets {
-    /// Reads the secrets from where `sources` says they are.
+    /// Loads the secrets from their sources.
     ///
     /// # Errors
-    /// Those that are not there: all of them.
+    /// Reports all unavailable secrets.
     pub fn load(sources: &BTreeMap<String, SecretSource>) -> Result<Self, SecretError> {
         let (mut all, mut missing) = (BTreeMap::new(), Vec::new());
         for (name, source) in sources {
@@ -101,24 +101,24 @@ impl Secrets {
         }
     }
 
-    /// Reads them again for every clone of this: the next checks have them.
+    /// Reloads the secrets for all clones. Subsequent probes use the new values.
     ///
     /// # Errors
-    /// As [`Secrets::load`]; then those of before count.
+    /// As for [`SecretStore::load`]. The previous values stay in use.
     pub fn read_again(&self, sources: &BTreeMap<String, SecretSource>) -> Result<(), SecretError> {
         self.all.store(Self::load(sources)?.all.load_full());
-        // another one, by which it is seen that settings have to be resolved anew
+        // A new `Arc` invalidates the cached resolved settings.
         self.granted.rcu(|granted| SecretGrants::clone(granted));
         Ok(())
     }
 
-    /// The same, of which health checks may have those that are granted to them.
+    /// Sets the secrets granted to health checks.
     #[must_use]
     pub fn granting(self, granted: BTreeMap<String, BTreeSet<String>>) -> Self {
         Self { granted: Arc::new(ArcSwap::from_pointee(granted)), ..self }
     }
 
-    /// From now on, for every clone of this, the check of that name may have these and no others.
+    /// Replaces the secrets granted to `check`, for all clones.
     pub fn grant(&self, check: &str, names: BTreeSet<String>) {
         self.granted.rcu(|granted| {
             let mut granted = BTreeMap::clone(granted);
@@ -127,18 +127,20 @@ impl Secrets {
         });
     }
 
-    /// What is granted now; another one after each change of that or of the secrets.
+    /// Returns the current grants. The `Arc` changes whenever the grants or the secrets do.
     pub fn granted(&self) -> Arc<SecretGrants> {
         self.granted.load_full()
     }
 
-    /// The secret `name`, if there is one.
+    /// Returns the secret `name`, if it exists.
     pub fn get(&self, name: &str) -> Option<Secret> {
         self.all.load().get(name).cloned()
     }
 
-    /// `settings` with every reference in a setting of kind `secret` replaced by what it refers to. Text that
-    /// is no reference is the password itself, as Nacos has it. For settings that the operator wrote, whose word that is.
+    /// Replaces the references in settings of kind `secret` with their values. Any other text is the password
+    /// itself, as in Nacos.
+    ///
+    /// Grants are not checked, so use this only for settings that the operator wrote.
     ///
     /// # Errors
     /// [`SecretError::Unknown`].
@@ -146,8 +148,8 @@ impl Secrets {
         self.replace(descriptor, settings, |_| Ok(()))
     }
 
-    /// The same for settings of a check, which come from whoever may register a service: without a grant they could send
-    /// any secret of the node to a server of theirs.
+    /// Like [`SecretStore::resolve`], but checks grants. Health check settings come from anyone who can
+    /// register a service, who could otherwise send any secret to their own server.
     ///
     /// # Errors
     /// [`SecretError::NotGranted`], [`SecretError::Unknown`].
@@ -185,7 +187,7 @@ impl Secrets {
 }
 
 impl Secrets {
-    /// The text of a setting that may be a reference to a secret.
+    /// Returns the value of a setting that may reference a secret.
     ///
     /// # Errors
     /// [`SecretError::Unknown`].
@@ -197,7 +199,7 @@ impl Secrets {
     }
 }
 
-/// `NAME` of `secret:NAME` or `${secret.NAME}`; none for any other text.
+/// Returns the `NAME` in `secret:NAME` or `${secret.NAME}`, or `None` for any other text.
 pub fn reference(text: &str) -> Option<&str> {
     let braced = || text.strip_prefix("${secret.").and_then(|rest| rest.strip_suffix('}'));
     text.strip_prefix("secret:").or_else(braced)
@@ -218,7 +220,7 @@ fn of_file(name: &str, path: &Path) -> Result<Secret, SecretError> {
     let unreadable = |source| SecretError::File { name: name.to_owned(), path: path.to_owned(), source };
     let bytes = std::fs::read(path).map_err(unreadable)?;
     let text = String::from_utf8(unmarked(&bytes).into_owned())
-        .map_err(|_| unreadable(io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 text")))?;
+        .map_err(|_| unreadable(io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8")))?;
     let line = text.strip_suffix('\n').unwrap_or(&text);
     Ok(Secret::new(line.strip_suffix('\r').unwrap_or(line)))
 }
@@ -283,7 +285,7 @@ mod tests {
         write("new");
         secrets.read_again(&sources).unwrap();
         assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
-        assert!(!Arc::ptr_eq(&granted, &other.granted()), "what was resolved is resolved again");
+        assert!(!Arc::ptr_eq(&granted, &other.granted()), "resolved settings are invalidated");
         std::fs::remove_file(&path).unwrap();
         assert!(secrets.read_again(&sources).is_err());
         assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
@@ -303,7 +305,7 @@ mod tests {
         assert_eq!(with("literal").unwrap(), "literal");
         assert_eq!(
             with("${secret.members}").unwrap_err(),
-            "MYSQL may not have the secret \"members\"; if it may, add to [plugins.grants.MYSQL] in the node's \
+            "MYSQL is not granted the secret \"members\"; to grant it, add to [plugins.grants.MYSQL] in the node's \
              settings: secrets = [\"members\"], or with plugins.cluster-grants = true run: muster plugin grant MYSQL --secrets members"
         );
         let shell = with("secret:$(reboot)").unwrap_err();

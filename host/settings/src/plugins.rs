@@ -1,4 +1,4 @@
-//! `[plugins]`, `[lookup]`, `[[filter]]` and `[[subscriber]]`: WebAssembly components and what they are used for.
+//! `[plugins]`, `[lookup]`, `[[filter]]` and `[[subscriber]]`: WebAssembly plugins and their uses.
 
 use super::health::millis;
 use super::reader::Section;
@@ -21,40 +21,42 @@ use std::time::Duration;
 /// `[plugins]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plugins {
-    /// Folder of `NAME.wasm` with `NAME.toml` beside it; none means only the bundled plugins.
+    /// Directory with `NAME.wasm` and `NAME.toml` files; `None` means only the bundled plugins.
     pub directory: Option<PathBuf>,
-    /// Whether a plugin of the folder may take the name of a bundled one.
+    /// Whether a plugin in the directory may replace a bundled one of the same name.
     pub replace_bundled: bool,
-    /// Whose signatures are trusted.
+    /// Public keys of the trusted signers.
     pub trust_keys: Vec<TrustKey>,
-    /// What becomes of plugins that none of them signed; none means what `muster_trust::Trust::new` says.
+    /// Policy for plugins without a trusted signature. The default is set by `muster_trust::Trust::new`.
     pub unsigned: Option<Unsigned>,
-    /// Compiled code; none means `plugin-cache` in the data directory. Only this node writes to it.
+    /// Cache for compiled code; defaults to `plugin-cache` in the data directory. Only this node writes to
+    /// it.
     pub cache_dir: Option<PathBuf>,
-    /// Most instances of plugins that are alive at a time.
+    /// Maximum number of live plugin instances.
     pub pool: NonZeroUsize,
-    /// Threads that run plugins, apart from those that serve clients; none means one for every two cores.
+    /// Number of threads that run plugins, separate from those that serve clients. Defaults to one per two
+    /// cores.
     pub guest_threads: Option<NonZeroUsize>,
-    /// Calls that run at a time, of all plugins together.
+    /// Maximum number of concurrent calls across all plugins.
     pub max_in_flight: NonZeroUsize,
-    /// What a new version goes through before it is the active one.
+    /// The stages that a new version passes before it becomes active.
     pub rollout: Limits,
-    /// Whether what operators grant on all members of the cluster counts here, beside `grants`.
+    /// Whether cluster-wide grants apply on this node, in addition to `grants`.
     pub cluster_grants: bool,
-    /// What health checks may reach and have beyond their targets, by their names.
+    /// Additional access granted to plugins, by name.
     pub grants: BTreeMap<String, Grants>,
 }
 
 /// `[plugins.grants.NAME]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Grants {
-    /// Places beyond its targets that it may reach, if its manifest asks for them, too.
+    /// Hosts other than its targets that the plugin may connect to, if its manifest also requests them.
     pub hosts: Vec<HostRule>,
-    /// Secrets of the node that the settings of a service may refer to.
+    /// Secrets that a service's check settings may reference.
     pub secrets: BTreeSet<String>,
-    /// Files beside the settings that a lookup may read, if its manifest asks for them, too.
+    /// Files next to the settings that a lookup may read, if its manifest also requests them.
     pub files: BTreeSet<String>,
-    /// What it may use at most, whatever its manifest asks for.
+    /// Resource limits that cap those in its manifest.
     pub bounds: Bounds,
 }
 
@@ -77,24 +79,24 @@ impl Default for Plugins {
 }
 
 impl Plugins {
-    /// Places that are granted to checks, by their names.
+    /// Returns the granted hosts, by plugin name.
     pub fn granted_hosts(&self) -> BTreeMap<String, Vec<HostRule>> {
         self.grants.iter().map(|(name, grants)| (name.clone(), grants.hosts.clone())).collect()
     }
 
-    /// Secrets that are granted to checks, by their names.
+    /// Returns the granted secrets, by plugin name.
     pub fn granted_secrets(&self) -> BTreeMap<String, BTreeSet<String>> {
         self.grants.iter().map(|(name, grants)| (name.clone(), grants.secrets.clone())).collect()
     }
 
-    /// What plugins may use at most, by their names.
+    /// Returns the resource limits, by plugin name.
     pub fn bounds(&self) -> BTreeMap<String, Bounds> {
         self.grants.iter().map(|(name, grants)| (name.clone(), grants.bounds)).collect()
     }
 
     pub(super) fn read(section: &mut Section<'_>) -> Self {
         let default = Self::default();
-        let most = NonZeroUsize::MIN.saturating_add(4095); // beyond it the kernel's mappings run out
+        let most = NonZeroUsize::MIN.saturating_add(4095); // Beyond this, the kernel runs out of memory mappings.
         let read = Self {
             directory: section.optional("directory"),
             replace_bundled: section.get("replace-bundled", default.replace_bundled),
@@ -123,7 +125,7 @@ impl Plugins {
     }
 }
 
-/// In the units of a manifest's `[limits]`.
+/// Reads resource limits, in the units of a manifest's `[limits]`.
 fn bounds(grants: &mut Section<'_>) -> Bounds {
     let size = |Bytes(size): Bytes| size;
     Bounds {
@@ -134,7 +136,7 @@ fn bounds(grants: &mut Section<'_>) -> Bounds {
     }
 }
 
-/// What a component needs at least, and what an instance can have.
+/// From the minimum that a component needs to the maximum size of an instance.
 const MEMORY: RangeInclusive<Bytes> = Bytes(64 << 10)..=Bytes::mib(128);
 /// CPU time is counted in ticks of 1 ms.
 const CPU: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(60);
@@ -211,7 +213,7 @@ fn rollout(section: &mut Section<'_>) -> Limits {
     }
 }
 
-/// A share from 0 to 1, as parts of a thousand.
+/// Reads a fraction from 0 to 1 and returns it in thousandths.
 fn share(section: &mut Section<'_>, key: &'static str, default: u16) -> u16 {
     let given = section.within(key, f64::from(default) / 1000.0, &(0.0..=1.0));
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 to 1000")]
@@ -223,23 +225,23 @@ fn time(section: &mut Section<'_>, key: &'static str, default: Millis) -> Millis
     millis(section.get(key, Duration::from_millis(default.0)))
 }
 
-/// The lookup that means this node alone. Source: Nacos `nacos.standalone`.
+/// The lookup type of a standalone node. Source: Nacos `nacos.standalone`.
 pub const STANDALONE: &str = "standalone";
 
-/// `[lookup]`: where the list of members comes from.
+/// `[lookup]`: the source of the member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup {
     /// `standalone`, `file`, `address-server`, `dns`, or the name of a plugin.
     pub kind: String,
-    /// Shortest wait between two look-ups, whatever the plugin asks for.
+    /// Minimum interval between lookups, whatever the plugin requests.
     pub min_interval: Duration,
-    /// Longest wait between two look-ups.
+    /// Maximum interval between lookups.
     pub max_interval: Duration,
-    /// Time for one look-up.
+    /// Timeout for one lookup.
     pub timeout: Duration,
-    /// Whom a plugin's question for a name goes to; none means the servers of `/etc/resolv.conf`.
+    /// DNS server for the plugin's queries. Defaults to those in `/etc/resolv.conf`.
     pub name_server: Option<SocketAddr>,
-    /// What the plugin is told; which keys there are, `muster plugin inspect NAME` says.
+    /// The plugin's settings. `muster plugin inspect NAME` lists the keys.
     pub settings: plugin::Settings,
 }
 
@@ -256,7 +258,7 @@ impl Default for Lookup {
     }
 }
 
-/// What a plugin may ask for, as the WIT says.
+/// The intervals that a plugin may request, as defined in the WIT.
 const INTERVAL: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
 const TIMEOUT: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
 
@@ -278,41 +280,41 @@ impl Lookup {
     }
 }
 
-/// `[[filter]]`: a push filter and the services whose lists it narrows.
+/// `[[filter]]`: a push filter and the services it applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Filter {
     /// Name of the plugin.
     pub plugin: String,
     /// Where it applies; `cluster` is not used.
     pub scope: Scope,
-    /// Who is on a list when the plugin gives no answer; none means what its manifest says.
+    /// Policy for failed calls. Defaults to the one in the manifest.
     pub on_fault: Option<FilterPolicy>,
-    /// Wall time of one answer, for which a list waits; the manifest may allow less.
+    /// Wall-clock timeout for one call, which delays the list. The manifest may set a lower one.
     pub timeout: Duration,
-    /// What the plugin is told.
+    /// The plugin's settings.
     pub settings: plugin::Settings,
 }
 
-/// Who is on a list when its filter gives no answer.
+/// Which instances are listed when a filter call fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FilterPolicy {
-    /// Everybody, as if there were no filter.
+    /// All instances, as if there were no filter.
     All,
-    /// Nobody.
+    /// No instances.
     None,
-    /// Those of the last answer for the same kind of subscriber that are still there; everybody when there is none.
+    /// The remaining instances of the last good result for an equivalent subscriber, or all if there is none.
     Last,
 }
 
 words!(FilterPolicy { "all" => FilterPolicy::All, "none" => FilterPolicy::None, "last" => FilterPolicy::Last });
 
 impl FilterPolicy {
-    /// What a word of the settings means.
+    /// Parses the name used in the settings.
     pub fn of_word(word: &str) -> Option<Self> {
         [Self::All, Self::None, Self::Last].into_iter().find(|policy| policy.word() == word)
     }
 
-    /// The word of the settings.
+    /// Returns the name used in the settings.
     pub const fn word(self) -> &'static str {
         match self {
             Self::All => "all",
@@ -322,9 +324,9 @@ impl FilterPolicy {
     }
 }
 
-/// Wall time of one answer of a filter unless its settings say otherwise.
+/// Default wall-clock timeout for a filter call.
 pub const FILTER_TIMEOUT: Duration = Duration::from_millis(200);
-/// What it may be set to.
+/// Allowed range of the filter timeout.
 pub const FILTER_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(5);
 
 impl Filter {
@@ -344,7 +346,7 @@ impl Filter {
     }
 }
 
-/// `[[subscriber]]`: what filters are told of subscribers in a network.
+/// `[[subscriber]]`: the labels that filters see for subscribers in a network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscriber {
     /// Their addresses.
@@ -354,7 +356,7 @@ pub struct Subscriber {
 }
 
 impl Subscriber {
-    /// None when the network is missing or wrong, which is noted as a problem.
+    /// Returns `None` and records a problem if the network is missing or invalid.
     pub(super) fn read(section: &mut Section<'_>) -> Option<Self> {
         let cidr = section.required("cidr");
         let labels = section.free("labels").into_iter().map(|(key, entry)| (key, entry.node.flattened()));
@@ -363,7 +365,7 @@ impl Subscriber {
     }
 }
 
-/// The free table `settings`, flattened to text.
+/// Reads the free-form table `settings`, flattened to strings.
 fn free_settings(section: &mut Section<'_>) -> plugin::Settings {
     section.free("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
 }

@@ -1,4 +1,4 @@
-//! Reads typed settings from a tree and collects everything that is wrong, so that one run shows it all.
+//! Reads typed settings from a tree and collects all errors, so that one run reports them all.
 
 use super::nacos;
 use super::tree::{Entry, Node, Place, Problem, Table};
@@ -7,11 +7,11 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// What a reading learns beside the values.
+/// Errors and known keys collected while reading.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     pub(super) problems: RefCell<Vec<Problem>>,
-    /// Every key that was asked for, with its path.
+    /// The full path of every key that was read.
     pub(super) known: RefCell<BTreeSet<String>>,
 }
 
@@ -21,7 +21,7 @@ impl Notes {
     }
 }
 
-/// One table of the file while it is read: every key is taken once, what is left over is unknown.
+/// Reads one table. Each key is consumed once; leftover keys are unknown.
 pub(super) struct Section<'a> {
     path: String,
     table: Table,
@@ -45,7 +45,7 @@ impl<'a> Section<'a> {
         self.table.remove(key)
     }
 
-    /// The value of `key`; none when it is not set or when it is wrong.
+    /// Returns the value of `key`, or `None` if it is unset or invalid.
     pub(super) fn optional<T: FromSetting>(&mut self, key: &'static str) -> Option<T> {
         let Entry { node, place } = self.remove(key)?;
         match T::read(&node) {
@@ -58,12 +58,12 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// The value of `key`, or `default`.
+    /// Returns the value of `key`, or `default`.
     pub(super) fn get<T: FromSetting>(&mut self, key: &'static str, default: T) -> T {
         self.optional(key).unwrap_or(default)
     }
 
-    /// As [`Section::optional`], within inclusive bounds.
+    /// Like [`SectionReader::optional`], but checks that the value is within `bounds`.
     pub(super) fn optional_within<T: FromSetting + PartialOrd>(
         &mut self,
         key: &'static str,
@@ -83,7 +83,7 @@ impl<'a> Section<'a> {
         Some(value)
     }
 
-    /// As [`Section::get`], within inclusive bounds.
+    /// Like [`SectionReader::get`], but checks that the value is within `bounds`.
     pub(super) fn within<T: FromSetting + PartialOrd>(
         &mut self,
         key: &'static str,
@@ -93,7 +93,7 @@ impl<'a> Section<'a> {
         self.optional_within(key, bounds).unwrap_or(default)
     }
 
-    /// The value of a key that must be there; notes a problem and answers none when it is not.
+    /// Returns the value of a required key. Records a problem and returns `None` if it is missing.
     pub(super) fn required<T: FromSetting>(&mut self, key: &'static str) -> Option<T> {
         if !self.table.contains_key(key) {
             self.remove(key);
@@ -138,13 +138,13 @@ impl<'a> Section<'a> {
         all
     }
 
-    /// The entries of the table `key`, whose keys are the user's own.
+    /// Returns the entries of the table `key`, whose keys are user-defined.
     pub(super) fn free(&mut self, key: &'static str) -> Table {
         let path = self.key(key);
         self.remove(key).and_then(|entry| self.table_of(&path, entry)).unwrap_or_default()
     }
 
-    /// Reads every table of the table `key`, whose keys are the user's own.
+    /// Reads every subtable of the table `key`, whose keys are user-defined.
     pub(super) fn tables<T>(
         &mut self,
         key: &'static str,
@@ -162,12 +162,12 @@ impl<'a> Section<'a> {
         all
     }
 
-    /// Notes something that is wrong with a value which reads well by itself.
+    /// Records a problem with a value that parsed but is invalid.
     pub(super) fn problem(&self, key: &str, message: impl Into<String>) {
         self.notes.problem(self.place.clone(), self.key(key), message);
     }
 
-    /// Notes something that is wrong with an entry of [`Section::free`].
+    /// Records a problem with an entry of [`SectionReader::free_form`].
     pub(super) fn problem_at(&self, place: &Place, key: &str, message: impl Into<String>) {
         self.notes.problem(Some(place.clone()), self.key(key), message);
     }
@@ -196,7 +196,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// Everything that nobody asked for is a mistake.
+    /// Reports all unread keys as unknown.
     pub(super) fn finish(mut self) {
         for (key, entry) in std::mem::take(&mut self.table) {
             self.unknown(&key, &entry);
@@ -228,7 +228,7 @@ impl<'a> Section<'a> {
     }
 }
 
-/// The word of `known` that a person most likely meant by `word`.
+/// Returns the entry of `known` that `word` is most likely a misspelling of.
 pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
     let plain = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
     let word = plain(word);
@@ -237,7 +237,7 @@ pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
     scored.filter(|(distance, _)| *distance <= limit).min().map(|(_, known)| known)
 }
 
-/// Edits (insert, remove, replace, swap of neighbours) between two words.
+/// Returns the number of insertions, deletions, substitutions and adjacent transpositions between two words.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];

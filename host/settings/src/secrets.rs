@@ -1,4 +1,4 @@
-//! `[secrets]`: passwords by name, which other settings refer to.
+//! `[secrets]`: named secrets that other settings reference.
 
 use super::reader::Section;
 use super::tree::{Node, Table};
@@ -6,9 +6,9 @@ use muster_base::secret::{Secret, SecretSource};
 use std::collections::BTreeMap;
 
 const WANTED: &str =
-    "must be a text, or one of { value = \"…\" }, { file = \"PATH\" } and { env = \"NAME\" }";
+    "must be a string, or one of { value = \"…\" }, { file = \"PATH\" } and { env = \"NAME\" }";
 
-/// Reads `[secrets]` of `root`. No message repeats a value.
+/// Reads `[secrets]` from `root`. Error messages never include a value.
 pub(super) fn read(root: &mut Section<'_>) -> BTreeMap<String, SecretSource> {
     let mut sources = BTreeMap::new();
     for (name, entry) in root.free("secrets") {

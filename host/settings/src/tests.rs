@@ -14,7 +14,7 @@ fn reference() -> String {
     include_str!("../../server/reference.toml").to_owned()
 }
 
-/// The reference file with its examples (lines that start with `#| `) switched on.
+/// Returns the reference file with its examples (lines that start with `#| `) uncommented.
 fn reference_with_examples() -> String {
     reference().lines().map(|line| line.strip_prefix("#| ").unwrap_or(line).to_owned() + "\n").collect()
 }
@@ -102,14 +102,14 @@ fn targets_are_words_and_networks_in_the_file_and_in_the_environment() {
     for (text, says) in [
         (
             "\"any\"",
-            "must be a list of networks, such as [\"any\", \"loopback\", \"!10.1.0.0/16\"], is the text",
+            "must be a list of networks, such as [\"any\", \"loopback\", \"!10.1.0.0/16\"], is the string",
         ),
         (
             "[\"10.1.2.3/16\"]",
-            "\"10.1.2.3/16\" has bits beyond the length of its network; write \"10.1.0.0/16\"",
+            "\"10.1.2.3/16\" has bits set beyond the prefix length; write \"10.1.0.0/16\"",
         ),
         ("[\"db.example\"]", "but \"db.example\" is none of \"any\", \"private\", \"loopback\""),
-        ("[\"!10.1.0.0/16\"]", "but it only excludes, and so allows nobody; add \"any\" and \"loopback\""),
+        ("[\"!10.1.0.0/16\"]", "but it has only exclusions and allows nothing; add \"any\" and \"loopback\""),
     ] {
         let error = read(&format!("[health]\ntargets = {text}")).unwrap_err();
         assert!(
@@ -127,7 +127,7 @@ fn every_mistake_names_its_line_its_key_and_the_fix() {
         ("[raft]\nvoters = 3", "m.toml:2: raft.voters: unknown key; [raft] has: snapshot-after"),
         (
             "[http]\n\nbind = \"localhost:8848\"",
-            "m.toml:3: http.bind: must be an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\", is the text \"localhost:8848\"",
+            "m.toml:3: http.bind: must be an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\", is the string \"localhost:8848\"",
         ),
         (
             "[naming]\npush-delay = 500",
@@ -136,11 +136,11 @@ fn every_mistake_names_its_line_its_key_and_the_fix() {
         ("[naming]\npush-delay = \"2h\"", "m.toml:2: naming.push-delay: must be from 0s to 1m, is 2h"),
         (
             "[http]\nmax-body = \"10MB\"",
-            "m.toml:2: http.max-body: must be a whole number with a unit, such as \"64KiB\", \"16MiB\" or \"1GiB\", is the text \"10MB\"",
+            "m.toml:2: http.max-body: must be a whole number with a unit, such as \"64KiB\", \"16MiB\" or \"1GiB\", is the string \"10MB\"",
         ),
         (
             "[naming]\nprotection = \"maybe\"",
-            "m.toml:2: naming.protection: must be one of \"nacos\", \"strict\", \"off\", is the text \"maybe\"",
+            "m.toml:2: naming.protection: must be one of \"nacos\", \"strict\", \"off\", is the string \"maybe\"",
         ),
         (
             "server.port = 8848",
@@ -163,7 +163,7 @@ fn every_mistake_names_its_line_its_key_and_the_fix() {
         ("\n[[filter]]\nservice = \"s\"", "m.toml:2: filter.plugin: is required"),
         (
             "[[filter]]\nplugin = \"x\"\non-fault = \"keep\"",
-            "m.toml:3: filter.on-fault: must be one of \"all\", \"none\", \"last\", is the text \"keep\"",
+            "m.toml:3: filter.on-fault: must be one of \"all\", \"none\", \"last\", is the string \"keep\"",
         ),
         (
             "[health]\nflap-suppress = 1.0\nflap-reuse = 2.0",
@@ -171,11 +171,11 @@ fn every_mistake_names_its_line_its_key_and_the_fix() {
         ),
         (
             "[[subscriber]]\ncidr = \"10.1.0.0/33\"",
-            "m.toml:2: subscriber.cidr: must be a network such as \"10.1.0.0/16\" or \"fd00::/8\", is the text \"10.1.0.0/33\"",
+            "m.toml:2: subscriber.cidr: must be a network such as \"10.1.0.0/16\" or \"fd00::/8\", is the string \"10.1.0.0/33\"",
         ),
         (
             "[[health.rule]]\nrise = 2",
-            "m.toml:1: health.rule.service: one of namespace, group, service and cluster must be set; what is meant for all belongs into [health]",
+            "m.toml:1: health.rule.service: one of namespace, group, service and cluster must be set; settings for all checks belong in [health]",
         ),
         ("[health]\nrise = 0", "m.toml:2: health.rise: must be from 1 to 1000, is 0"),
         (
@@ -192,23 +192,23 @@ fn every_mistake_names_its_line_its_key_and_the_fix() {
         ),
         (
             "[http]\nbind = 127.0.0.1:8848 # all",
-            "m.toml:2: not valid TOML: text needs quotes, write bind = \"127.0.0.1:8848\"",
+            "m.toml:2: not valid TOML: strings need quotes, write bind = \"127.0.0.1:8848\"",
         ),
         (
             "[http]\nbind = [::]:8848",
-            "m.toml:2: not valid TOML: text needs quotes, write bind = \"[::]:8848\"",
+            "m.toml:2: not valid TOML: strings need quotes, write bind = \"[::]:8848\"",
         ),
         (
             "[log]\nlevel = \u{201c}info\u{201d}\n[node]",
-            "m.toml:2: not valid TOML: text needs quotes, write level = \"info\"",
+            "m.toml:2: not valid TOML: strings need quotes, write level = \"info\"",
         ),
         (
             "[http]\nbind = \"127.0.0.1:64536\"",
-            "m.toml: http.bind: there is no port 1000 above 64536: choose a lower one, or set grpc.bind",
+            "m.toml: http.bind: port 64536 plus 1000 is out of range; choose a lower port, or set grpc.bind",
         ),
         (
             "[log]\nlevel = \"hyper\"",
-            "m.toml:2: log.level: must be a level (off, error, warn, info, debug, trace) or directives such as \"info,muster::http=debug\" (for the module hyper alone, write \"hyper=debug\"), is the text \"hyper\"",
+            "m.toml:2: log.level: must be a level (off, error, warn, info, debug, trace) or directives such as \"info,muster::http=debug\" (for the module hyper alone, write \"hyper=debug\"), is the string \"hyper\"",
         ),
         (
             "[node]\naddress = \"10.0.0.1:8848\"",
@@ -241,7 +241,7 @@ fn variables_override_the_file_and_are_judged_like_it() {
     );
     assert_eq!(
         set("MUSTER_HTTP__BIND", "here").unwrap_err(),
-        "environment variable MUSTER_HTTP__BIND: http.bind: must be an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\", is the text \"here\""
+        "environment variable MUSTER_HTTP__BIND: http.bind: must be an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\", is the string \"here\""
     );
     assert_eq!(
         set("MUSTER_HTTP__BNID", "x").unwrap_err(),
@@ -267,7 +267,7 @@ fn the_variable_of_the_log_wins_unless_it_is_empty() {
 #[test]
 fn a_variable_that_lacks_an_underscore_is_a_hint() {
     let hints = |text, name| with(text, &[(name, "x")]).unwrap().hints;
-    let hint = "the environment variable MUSTER_GRPC_TLS_MIN_VERSION sets nothing; did you mean MUSTER_GRPC__TLS__MIN_VERSION?";
+    let hint = "the environment variable MUSTER_GRPC_TLS_MIN_VERSION has no effect; did you mean MUSTER_GRPC__TLS__MIN_VERSION?";
     assert_eq!(hints("", "MUSTER_GRPC_TLS_MIN_VERSION"), [hint]);
     for name in ["MUSTER_PORT", "MUSTER_HTTP", "MUSTER_HTTP_PORT_8848_TCP", "MUSTER_CONFIG"] {
         assert_eq!(hints("", name), [""; 0], "{name}");
@@ -290,7 +290,7 @@ fn secrets_come_from_three_places_and_show_nowhere() {
         "e = { pasword = \"hunter2\" }",
     ] {
         let error = read(&format!("[secrets]\n{bad}")).unwrap_err();
-        assert!(error.starts_with("m.toml:2: secrets.e: must be a text, or one of"), "{error}");
+        assert!(error.starts_with("m.toml:2: secrets.e: must be a string, or one of"), "{error}");
         assert!(!error.contains("hunter2"), "{error}");
     }
 }

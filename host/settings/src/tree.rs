@@ -1,4 +1,4 @@
-//! A settings file as a tree that remembers where each value was written, with the environment laid over it.
+//! The settings as a tree that records the location of each value, with environment overrides.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,18 +6,18 @@ use std::net::SocketAddr;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// Variables that start so, and name a section and a key joined by [`LEVEL`], override the file.
+/// Prefix of the variables that override the file. Section and key follow, joined by [`SEPARATOR`].
 pub(super) const PREFIX: &str = "MUSTER_";
-/// Between section and key in the name of a variable. Names without it are left alone: an orchestrator may
-/// set `MUSTER_PORT` and the like for reasons of its own.
+/// Separates section and key in a variable name. Names without it are ignored, because an orchestrator may
+/// set `MUSTER_PORT` and the like.
 const LEVEL: &str = "__";
-/// Is `log.level`, and wins over all other places.
+/// Sets `log.level` and takes precedence over all other sources.
 const LOG: &str = "MUSTER_LOG";
 
 /// Where a value was written.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
-    /// Line of the file, from 1.
+    /// Line in the file, starting at 1.
     Line(usize),
     /// An environment variable.
     Variable(String),
@@ -32,14 +32,14 @@ impl fmt::Display for Place {
     }
 }
 
-/// One thing wrong with the settings.
+/// An error in the settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Where it was written, when it was written at all.
+    /// Where the value was written, if it was.
     pub place: Option<Place>,
     /// The key with its path, such as `http.bind`.
     pub key: String,
-    /// What is wrong and what would be right.
+    /// The error and the expected form.
     pub message: String,
 }
 
@@ -79,10 +79,10 @@ pub(super) enum Node {
 }
 
 impl Node {
-    /// The kind of value, for messages.
+    /// Describes the value for error messages.
     pub(super) fn kind(&self) -> String {
         match self {
-            Self::Text(text) | Self::Raw(text) => format!("the text {text:?}"),
+            Self::Text(text) | Self::Raw(text) => format!("the string {text:?}"),
             Self::Integer(number) => format!("the number {number}"),
             Self::Float(number) => format!("the number {number}"),
             Self::Boolean(flag) => format!("{flag}"),
@@ -124,8 +124,7 @@ impl Node {
         }
     }
 
-    /// The value as text, the way plugins get their settings; none for dates, lists and tables of a kind that
-    /// JSON lacks.
+    /// Returns the value as a string for plugin settings. Non-string values are encoded as JSON.
     pub(super) fn flattened(&self) -> String {
         match self {
             Self::Text(text) | Self::Raw(text) => text.clone(),
@@ -145,13 +144,13 @@ impl Node {
     }
 }
 
-/// The tree of a TOML document.
+/// Parses a TOML document.
 pub(super) fn parse(text: &str) -> Result<Table, Problem> {
     let document = DeTable::parse(text).map_err(|error| {
         let line = error.span().map(|span| line_of(text, span.start));
         let quoted = line.and_then(|line| quoted(text, line));
         let message = match quoted {
-            Some(quoted) => format!("not valid TOML: text needs quotes, write {quoted}"),
+            Some(quoted) => format!("not valid TOML: strings need quotes, write {quoted}"),
             None => format!("not valid TOML: {}", error.message()),
         };
         Problem { place: line.map(Place::Line), key: String::new(), message }
@@ -159,8 +158,8 @@ pub(super) fn parse(text: &str) -> Result<Table, Problem> {
     Ok(table_of(text, document.get_ref()))
 }
 
-/// The setting in this line with quotes around its value, when they are what is missing: people who come from
-/// `.properties` or YAML leave them out, and word processors put curved ones.
+/// Returns the line with its value quoted, if that makes it valid. Users of `.properties` or YAML omit
+/// quotes, and word processors insert curly ones.
 fn quoted(text: &str, line: usize) -> Option<String> {
     let (key, rest) = text.lines().nth(line - 1)?.split_once('=')?;
     let value = rest.split_once(" #").map_or(rest, |(value, _)| value).trim();
@@ -185,7 +184,7 @@ fn entry_of(text: &str, start: usize, value: &Spanned<DeValue<'_>>) -> Entry {
         DeValue::String(string) => Node::Text(string.to_string()),
         DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
             Ok(number) => Node::Integer(number),
-            Err(_) => Node::Text(number.to_string()), // too large: refused by whoever wants a number
+            Err(_) => Node::Text(number.to_string()), // Too large: rejected when read as a number.
         },
         DeValue::Float(number) => {
             number.as_str().parse().map_or_else(|_| Node::Text(number.to_string()), Node::Float)
@@ -204,7 +203,7 @@ fn line_of(text: &str, offset: usize) -> usize {
     text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }
 
-/// Lays the variables over the file: `MUSTER_HTTP__BIND` over `http.bind`.
+/// Applies environment overrides: `MUSTER_HTTP__BIND` sets `http.bind`.
 pub(super) fn overlay(tree: &mut Table, variables: &[(String, String)]) -> Vec<Problem> {
     let mut problems = Vec::new();
     let sections = variables.iter().filter_map(|(name, value)| {
@@ -212,7 +211,7 @@ pub(super) fn overlay(tree: &mut Table, variables: &[(String, String)]) -> Vec<P
         let keys = path.split(LEVEL).map(|part| part.to_lowercase().replace('_', "-"));
         Some((name, value, keys.collect::<Vec<_>>()))
     });
-    // `MUSTER_LOG=` is how shells and orchestrators write that there is none
+    // Shells and orchestrators write `MUSTER_LOG=` to mean unset.
     let log = variables.iter().filter(|(name, value)| name == LOG && !value.trim().is_empty());
     let log = log.map(|(name, value)| (name, value, vec!["log".to_owned(), "level".to_owned()]));
     for (name, value, keys) in sections.chain(log) {
@@ -224,7 +223,7 @@ pub(super) fn overlay(tree: &mut Table, variables: &[(String, String)]) -> Vec<P
     problems
 }
 
-/// The variable that sets one of the `known` keys and differs from `name` by second underscores only.
+/// Returns the variable for a `known` key that differs from `name` only by doubled underscores.
 pub(super) fn meant<'k>(name: &str, known: impl IntoIterator<Item = &'k String>) -> Option<String> {
     let variables = known.into_iter().filter(|key| key.contains('.')).map(|key| {
         let path = key.to_uppercase().replace('.', LEVEL).replace('-', "_");

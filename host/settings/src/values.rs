@@ -1,4 +1,4 @@
-//! How single values are written: durations, sizes, addresses.
+//! Parsing and formatting of single values: durations, sizes and addresses.
 
 use super::tree::Node;
 use ipnet::IpNet;
@@ -9,13 +9,13 @@ use std::time::Duration;
 
 /// A value that can be written in a settings file.
 pub(super) trait FromSetting: Sized {
-    /// Reads it.
+    /// Parses the value.
     ///
     /// # Errors
-    /// What it should have been, to be put after "must be".
+    /// Returns the expected form, to follow "must be".
     fn read(node: &Node) -> Result<Self, String>;
 
-    /// As one would write it.
+    /// Formats the value as it is written in the settings.
     fn show(&self) -> String;
 }
 
@@ -24,17 +24,17 @@ pub(super) trait FromSetting: Sized {
 pub struct Bytes(pub u64);
 
 impl Bytes {
-    /// `count` mebibytes.
+    /// Returns `count` mebibytes.
     pub const fn mib(count: u64) -> Self {
         Self(count * 1024 * 1024)
     }
 
-    /// As a length in memory.
+    /// Returns the size as a `usize`, saturating.
     pub fn len(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }
 
-    /// Whether it is nothing.
+    /// Returns whether the size is zero.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -43,7 +43,7 @@ impl Bytes {
 const DURATION: &str = "a whole number with a unit, such as \"500ms\", \"5s\", \"2m\" or \"1h\"";
 const SIZE: &str = "a whole number with a unit, such as \"64KiB\", \"16MiB\" or \"1GiB\"";
 
-/// `12ms` as (12, "ms").
+/// Splits `12ms` into (12, "ms").
 fn number_and_unit(text: &str) -> Option<(u64, &str)> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
@@ -51,7 +51,7 @@ fn number_and_unit(text: &str) -> Option<(u64, &str)> {
     Some((number.parse().ok()?, unit.trim()))
 }
 
-/// Reads `500ms`, `5s`, `2m`, `1h`.
+/// Parses a duration such as `500ms`, `5s`, `2m` or `1h`.
 pub fn duration(text: &str) -> Option<Duration> {
     let (number, unit) = number_and_unit(text)?;
     let millis = match unit {
@@ -64,7 +64,7 @@ pub fn duration(text: &str) -> Option<Duration> {
     number.checked_mul(millis).map(Duration::from_millis)
 }
 
-/// Writes a duration as it is written in settings.
+/// Formats a duration as it is written in the settings.
 pub(crate) fn show_duration(duration: Duration) -> String {
     let millis = duration.as_millis();
     match millis {
@@ -147,7 +147,7 @@ impl FromSetting for IpNet {
 
 impl FromSetting for String {
     fn read(node: &Node) -> Result<Self, String> {
-        node.text().map(ToOwned::to_owned).ok_or_else(|| "text in quotes".into())
+        node.text().map(ToOwned::to_owned).ok_or_else(|| "a quoted string".into())
     }
 
     fn show(&self) -> String {
@@ -217,7 +217,7 @@ macro_rules! counts {
 }
 counts!(NonZeroU32, NonZeroU64, NonZeroUsize);
 
-/// A setting that is one of a few words.
+/// Implements `FromSetting` for an enum with fixed string values.
 macro_rules! words {
     ($type:ty { $($word:literal => $value:path),+ $(,)? }) => {
         impl $crate::values::FromSetting for $type {

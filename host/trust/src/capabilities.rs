@@ -1,5 +1,6 @@
-//! What a version of a plugin asks for beside another one: grants, imports, limits, settings, world. An upgrade that asks
-//! for more is an operator's decision, by the digest of what they have looked at.
+//! Compares the capabilities of two plugin versions: grants, imports, limits, settings and world.
+//!
+//! An operator must approve an upgrade that requests more, by the digest of the package they reviewed.
 
 use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
 use muster_wasm::{Faults, Grants, HostRule, Inspection, InstanceMode, Instances, Limits, Manifest};
@@ -7,34 +8,34 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-/// Everything about a version that says what it can reach and use.
+/// Everything that determines what a plugin version can access.
 #[derive(Clone, Copy, Debug)]
 pub struct Capabilities<'a> {
-    /// what it is granted
+    /// Its grants and limits.
     pub manifest: &'a Manifest,
-    /// what it imports, and its world
+    /// Its imports and world.
     pub inspection: &'a Inspection,
-    /// its settings
+    /// Its settings.
     pub descriptor: &'a Descriptor,
 }
 
-/// Which way a version differs.
+/// Direction of a difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
-    /// It asks for more.
+    /// The new version requests more.
     More,
-    /// It asks for less.
+    /// The new version requests less.
     Less,
-    /// It differs in what gives it nothing.
+    /// The change does not affect capabilities.
     Other,
 }
 
-/// One difference.
+/// One difference between two versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// which way
+    /// Direction of the change.
     pub way: Way,
-    /// what, such as `grants.dial = true`
+    /// Description, such as `grants.dial = true`.
     pub text: String,
 }
 
@@ -49,25 +50,25 @@ impl fmt::Display for Difference {
     }
 }
 
-/// An upgrade that asks for more than what is active, and that nobody has approved.
+/// An upgrade requests additional capabilities and has not been approved.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{name} asks for more than the version that is active: {}. If it may have that: --approve {digest}",
+    "{name} requests more capabilities than the active version: {}. To allow them, pass --approve {digest}",
     more.join("; ")
 )]
 pub struct NotApproved {
-    /// the plugin
+    /// Name of the plugin.
     pub name: String,
-    /// what it asks for more
+    /// The additional capabilities.
     pub more: Vec<String>,
-    /// digest of the new version's component and manifest together, as [`super::Statement::digest`] says
+    /// Package digest of the new version; see [`super::Statement::digest`].
     pub digest: String,
 }
 
-/// Whether `new`, whose [`super::Statement::digest`] is `digest`, may take the place of `active`. Answers all that differs.
+/// Checks whether `new`, whose package digest is `digest`, may replace `active`. Returns all differences.
 ///
 /// # Errors
-/// [`NotApproved`], when it asks for more and `approved` is not its digest.
+/// Returns [`NotApproved`] if it requests more and `approved` is not its digest.
 pub fn upgrade(
     active: &Capabilities<'_>,
     new: &Capabilities<'_>,
@@ -84,7 +85,7 @@ pub fn upgrade(
     Err(NotApproved { name, more, digest: digest.to_owned() })
 }
 
-/// All that differs, what is more first.
+/// Returns all differences, additions first.
 pub fn differences(old: &Capabilities<'_>, new: &Capabilities<'_>) -> Vec<Difference> {
     let mut list = List::default();
     list.world(old, new);
@@ -109,10 +110,10 @@ impl List {
     fn world(&mut self, old: &Capabilities<'_>, new: &Capabilities<'_>) {
         let (before, after) = (old.inspection, new.inspection);
         if before.kind != after.kind {
-            // another kind of plugin is called with other things, and for other purposes
+            // Another kind of plugin receives different data and has different effects.
             self.add(Way::More, format!("world: {}, was {}", after.world, before.world));
         } else if before.api != after.api {
-            self.add(Way::Other, format!("made for muster:plugin@{}, was @{}", after.api, before.api));
+            self.add(Way::Other, format!("built for muster:plugin@{}, was @{}", after.api, before.api));
         }
         let (before, after) = (&old.manifest.plugin.name, &new.manifest.plugin.name);
         if before != after {
@@ -121,7 +122,7 @@ impl List {
     }
 
     fn grants(&mut self, old: &Grants, new: &Grants) {
-        // no `..`: a new grant must choose its place here
+        // No `..`: every new grant must be handled here.
         let Grants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = new;
         self.switch("grants.dial", old.dial, *dial);
         self.switch("grants.wasi-sockets", old.wasi_sockets, *wasi_sockets);
@@ -133,13 +134,13 @@ impl List {
         self.sealed(&old.sealed_secrets, sealed_secrets);
     }
 
-    /// What is sealed is withheld from it: the less, the more it sees.
+    /// Sealed secrets are hidden from the plugin, so unsealing one is an addition.
     fn sealed(&mut self, old: &[String], new: &[String]) {
         for key in old.iter().filter(|key| !new.contains(key)) {
-            self.add(Way::More, format!("grants.sealed-secrets: no longer {key:?}, so it sees that secret"));
+            self.add(Way::More, format!("grants.sealed-secrets: no longer {key:?}, so the plugin can read that secret"));
         }
         for key in new.iter().filter(|key| !old.contains(key)) {
-            self.add(Way::Less, format!("grants.sealed-secrets: {key:?}, which it does not see"));
+            self.add(Way::Less, format!("grants.sealed-secrets: {key:?}, which the plugin cannot read"));
         }
     }
 
@@ -167,7 +168,7 @@ impl List {
         };
         let (old, new) = (bare(&before.inspection.imports), bare(new));
         for import in new.difference(&old) {
-            // what was granted before and is used now is no more than was granted
+            // Using an existing grant is not an addition.
             let known = is_inert(import) || is_granted(before.manifest, import);
             self.add(if known { Way::Other } else { Way::More }, format!("imports {import}"));
         }
@@ -188,7 +189,7 @@ impl List {
         self.amount("limits.connections", &before.connections, connections, u32::to_string);
         let (was, is) = (cpu_of(old.plugin.kind, before.cpu), cpu_of(kind, *cpu));
         self.amount("limits.cpu", &was, &is, |time| format!("{time:?}"));
-        // none leaves the deadline to whoever calls, which may be later than any
+        // Without a limit the caller sets the deadline, which may be arbitrarily long.
         let ceiling = |deadline: Option<Duration>| deadline.unwrap_or(Duration::MAX);
         self.amount("limits.deadline", &ceiling(before.deadline), &ceiling(*deadline), |time| {
             if *time == Duration::MAX { "the caller's".into() } else { format!("{time:?}") }
@@ -208,7 +209,7 @@ impl List {
         let Instances { mode, calls, idle, pure } = new;
         match (old.mode, mode) {
             (InstanceMode::Fresh, InstanceMode::Reuse) => {
-                self.add(Way::More, "instances.mode = \"reuse\": what it remembers outlives a call");
+                self.add(Way::More, "instances.mode = \"reuse\": state persists across calls");
             }
             (InstanceMode::Reuse, InstanceMode::Fresh) => {
                 self.add(Way::Less, "instances.mode = \"fresh\"");
@@ -239,13 +240,13 @@ impl List {
             }
         }
         for spec in old.iter().filter(|spec| find(new, &spec.key).is_none()) {
-            let text = format!("setting {}: is gone; checks that have it will be refused", spec.key);
+            let text = format!("setting {}: removed; checks that use it will be rejected", spec.key);
             self.add(Way::Other, text);
         }
     }
 }
 
-/// The place that the default of a setting leads to, if it is one that `grants` speak of.
+/// Returns a setting's default if it selects a granted URL, DNS name or file.
 fn default_place<'a>(spec: &'a SettingSpec, grants: &Grants) -> Option<&'a String> {
     let Grants { fetch, names, files, .. } = grants;
     let default = spec.default.as_ref().filter(|default| !default.is_empty())?;
@@ -253,7 +254,7 @@ fn default_place<'a>(spec: &'a SettingSpec, grants: &Grants) -> Option<&'a Strin
     leads.then_some(default)
 }
 
-/// What is new about one setting.
+/// Classifies the change to one setting.
 fn setting(before: Option<&SettingSpec>, spec: &SettingSpec, grants: &Grants) -> Option<(Way, String)> {
     fn is_secret(spec: &SettingSpec) -> bool {
         matches!(spec.kind, SettingKind::Secret)
@@ -266,14 +267,14 @@ fn setting(before: Option<&SettingSpec>, spec: &SettingSpec, grants: &Grants) ->
         return Some((Way::More, "a secret".into()));
     }
     if asks(is_needed) {
-        return Some((Way::More, "has to be given".into()));
+        return Some((Way::More, "required".into()));
     }
     if let Some(place) = default_place(spec, grants)
         && before.and_then(|before| before.default.as_ref()) != Some(place)
     {
-        return Some((Way::More, format!("leads to {place:?} by default")));
+        return Some((Way::More, format!("points to {place:?} by default")));
     }
-    let Some(before) = before else { return Some((Way::Other, "new, may be left out".into())) };
+    let Some(before) = before else { return Some((Way::Other, "new, optional".into())) };
     if before.kind != spec.kind {
         return Some((Way::Other, format!("{:?}, was {:?}", spec.kind, before.kind)));
     }
@@ -301,7 +302,7 @@ fn is_granted(manifest: &Manifest, import: &str) -> bool {
     }
 }
 
-/// CPU time of a call: what the manifest says, else what its kind has.
+/// Returns the CPU limit per call: the manifest's, or the default for the kind.
 fn cpu_of(kind: PluginKind, said: Option<Duration>) -> Duration {
     said.unwrap_or(Duration::from_millis(match kind {
         PluginKind::HealthCheck => 50,
@@ -354,7 +355,7 @@ mod tests {
     #[test]
     fn what_is_the_same_asks_for_nothing() {
         assert_eq!(shown(&Version::new(""), &Version::new("")), [""; 0]);
-        // what is left out is what its default says
+        // An explicit default equals an omitted value.
         let said = Version::new("[limits]\ncpu = \"50ms\"\nmemory = \"16MiB\"\n");
         assert_eq!(shown(&Version::new(""), &said), [""; 0]);
     }
@@ -383,16 +384,16 @@ mod tests {
                 "+ imports muster:plugin/dial",
                 "+ limits.cpu = 50ms, was 20ms",
                 "+ limits.deadline = the caller's, was 1s",
-                "+ instances.mode = \"reuse\": what it remembers outlives a call",
-                "+ setting user: has to be given",
+                "+ instances.mode = \"reuse\": state persists across calls",
+                "+ setting user: required",
                 "+ setting password: a secret",
                 "- limits.memory = 16777216 bytes, was 33554432 bytes",
                 "- limits.connections = 4, was 8",
-                "~ made for muster:plugin@0.1.1, was @0.1.0",
+                "~ built for muster:plugin@0.1.1, was @0.1.0",
                 "~ imports wasi:clocks/wall-clock",
                 "~ no longer imports wasi:io/poll",
-                "~ setting mode: new, may be left out",
-                "~ setting path: is gone; checks that have it will be refused",
+                "~ setting mode: new, optional",
+                "~ setting path: removed; checks that use it will be rejected",
             ]
         );
     }
@@ -410,7 +411,7 @@ mod tests {
             [
                 "+ grants.fetch: \"other\"",
                 "+ grants.hosts: \"10.0.0.0/8:*\"",
-                "+ grants.sealed-secrets: no longer \"token\", so it sees that secret",
+                "+ grants.sealed-secrets: no longer \"token\", so the plugin can read that secret",
             ]
         );
         assert_eq!(
@@ -418,7 +419,7 @@ mod tests {
             [
                 "- grants.fetch: \"other\"",
                 "- grants.hosts: \"10.0.0.0/8:*\"",
-                "- grants.sealed-secrets: \"token\", which it does not see",
+                "- grants.sealed-secrets: \"token\", which the plugin cannot read",
             ]
         );
     }
@@ -443,9 +444,9 @@ mod tests {
         assert_eq!(
             shown(&old, &new),
             [
-                "+ setting url: leads to \"http://127.0.0.1/\" by default",
-                "+ setting name: leads to \"b.example\" by default",
-                "+ setting file: leads to \"b\" by default",
+                "+ setting url: points to \"http://127.0.0.1/\" by default",
+                "+ setting name: points to \"b.example\" by default",
+                "+ setting file: points to \"b\" by default",
                 "~ setting mode: default Some(\"b.\"), was Some(\"a.\")",
             ]
         );
@@ -466,7 +467,7 @@ mod tests {
         let refused = ask(None).unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "x asks for more than the version that is active: grants.dial = true. If it may have that: \
+            "x requests more capabilities than the active version: grants.dial = true. To allow them, pass \
              --approve sha256:ab"
         );
         assert_eq!(ask(Some("sha256:cd")).unwrap_err(), refused, "another version was approved");

@@ -1,5 +1,7 @@
-//! Ed25519 keys. A public key is written `ed25519:BASE64`, a private one is a file as `openssl genpkey -algorithm
-//! ed25519` makes it (PKCS#8 in PEM, RFC 8410), readable by its owner only.
+//! Ed25519 keys.
+//!
+//! A public key is written as `ed25519:BASE64`. A private key is a PKCS#8 PEM file (RFC 8410), as from
+//! `openssl genpkey -algorithm ed25519`, readable only by its owner.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,56 +16,57 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// PKCS#8 of an Ed25519 key up to the seed. Source: RFC 8410, section 7.
+/// PKCS#8 encoding of an Ed25519 key up to the seed (RFC 8410, section 7).
 const PKCS8: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
-/// Bytes of the largest file that may be a key.
+/// Maximum size of a key file.
 const MAX_FILE: u64 = 16 << 10;
 
-/// Returns whether `signature` is that of `key` over `message`.
+/// Returns whether `signature` is a valid signature of `message` by `key`.
 pub(super) fn verify(key: &PublicKey, message: &[u8], signature: &[u8]) -> bool {
     UnparsedPublicKey::new(&ED25519, key.0).verify(message, signature).is_ok()
 }
 
-/// Why a private key cannot be read, or made.
+/// Error reading or creating a private key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
     /// The file cannot be read or written.
     #[error("{}: {source}", path.display())]
     Io {
-        /// the file
+        /// The key file.
         path: PathBuf,
-        /// why
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// There is something already.
-    #[error("{} is there already; a key is never written over: choose another file", path.display())]
+    /// The file already exists.
+    #[error("{} already exists and keys are never overwritten: choose another file", path.display())]
     Exists {
-        /// the file
+        /// The key file.
         path: PathBuf,
     },
-    /// Others than the owner can read it.
-    #[error("{path} can be read by others than its owner; run: chmod 600 {path}", path = path.display())]
+    /// Users other than the owner can access the file.
+    #[error("{path} is accessible to other users; run: chmod 600 {path}", path = path.display())]
     Open {
-        /// the file
+        /// The key file.
         path: PathBuf,
     },
-    /// It is no key.
+    /// The file does not contain a key.
     #[error(
-        "{} holds no Ed25519 private key in PEM (BEGIN PRIVATE KEY); make one with `muster plugin keygen`",
+        "{} contains no Ed25519 private key in PEM format (BEGIN PRIVATE KEY); create one with \
+         `muster plugin keygen`",
         path.display()
     )]
     NoKey {
-        /// the file
+        /// The key file.
         path: PathBuf,
     },
-    /// The system gives no random bytes.
-    #[error("the system gives no random bytes")]
+    /// The system's random number generator failed.
+    #[error("the system's random number generator failed")]
     NoRandom,
 }
 
-/// A key that signs. Shows nowhere.
+/// A private signing key. `Debug` shows only the public key.
 pub struct SigningKey(Ed25519KeyPair);
 
 impl fmt::Debug for SigningKey {
@@ -73,10 +76,10 @@ impl fmt::Debug for SigningKey {
 }
 
 impl SigningKey {
-    /// Makes a key and writes it to `path`, which must not be there yet, with mode 0600.
+    /// Generates a key and writes it to `path` with mode 0600. The file must not exist.
     ///
     /// # Errors
-    /// [`KeyFileError`].
+    /// See [`KeyFileError`].
     pub fn create(path: &Path) -> Result<Self, KeyFileError> {
         let mut seed = [0; 32];
         SystemRandom::new().fill(&mut seed).map_err(|_| KeyFileError::NoRandom)?;
@@ -111,10 +114,10 @@ impl SigningKey {
         pair.map(Self).map_err(|_| no_key())
     }
 
-    /// The key that its signatures are checked with.
+    /// Returns the public key.
     ///
     /// # Panics
-    /// Never: ring's public keys of this kind have 32 bytes.
+    /// Never: Ed25519 public keys have 32 bytes.
     pub fn public(&self) -> PublicKey {
         let mut key = [0; 32];
         key.copy_from_slice(self.0.public_key().as_ref());
@@ -147,7 +150,7 @@ mod tests {
         assert!(!format!("{made:?}").contains("PRIVATE"));
     }
 
-    /// The second vector of RFC 8032, section 7.1: the key as OpenSSL would write it signs as the RFC says.
+    /// Test vector 2 of RFC 8032, section 7.1, with the key in OpenSSL's format.
     #[test]
     fn rfc_8032_is_followed() {
         let hex = |text: &str| hex::decode(text).unwrap();

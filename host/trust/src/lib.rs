@@ -1,18 +1,15 @@
-//! Whose plugins a node takes: signatures over component and manifest, and the operator's policy.
+//! Plugin signatures, trust policy and distribution.
 //!
-//! What is signed is a [`Statement`]: the digests of the component and of the manifest's bytes as they are, so that what
-//! the node will enforce is what was signed. [`Trust::admit`] is the one place where a plugin that is not part of this
-//! program is judged; whoever brings bytes into a node asks it before anything is compiled. Bundled plugins are part of
-//! the program and need no signature.
+//! A signature covers a [`Statement`]: the digests of the component and of the manifest's exact bytes, so the
+//! node enforces what was signed. Every plugin that is not bundled must pass [`Trust::admit`] before it is
+//! compiled. Bundled plugins need no signature.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `key` | signing keys, and verifying a signature |
-//! | `statement` | what exactly is signed |
-//! | `signature` | the file NAME.sig |
-//! | `policy` | who is trusted, and what becomes of the rest |
-//! | `package` | the three files of a plugin |
-//! | `capabilities` | what a version asks for beside another, and who has to approve it |
+//! - `key`: signing keys and signature verification
+//! - `statement`: the signed message
+//! - `signature`: the `NAME.sig` file
+//! - `policy`: trusted keys and the handling of untrusted plugins
+//! - `package`: the three files of a plugin
+//! - `capabilities`: capability differences between versions, and their approval
 
 mod capabilities;
 mod key;

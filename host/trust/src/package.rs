@@ -1,4 +1,4 @@
-//! The three files of a plugin, as their bytes are: nothing is read twice, so what was verified is what is used.
+//! The three files of a plugin. Each is read once, so the verified bytes are the bytes that are used.
 
 use super::signature::MAX_FILE;
 use super::statement::Statement;
@@ -8,71 +8,71 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Bytes of the largest manifest.
+/// Maximum size of a manifest, in bytes.
 pub const MAX_MANIFEST: usize = 64 << 10;
 
-/// A component, its manifest, and its signatures if there are any.
+/// A component, its manifest and its optional signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Package {
-    /// `NAME.wasm`
+    /// Content of `NAME.wasm`.
     pub wasm: Bytes,
-    /// `NAME.toml`, as it was written
+    /// Content of `NAME.toml`, verbatim.
     pub manifest: Bytes,
-    /// `NAME.sig`
+    /// Content of `NAME.sig`.
     pub signature: Option<Bytes>,
 }
 
-/// Why the files of a plugin cannot be used.
+/// Error reading a plugin's files.
 #[derive(Debug, thiserror::Error)]
 pub enum PackageError {
     /// A file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Unreadable {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The I/O error.
         #[source]
         source: io::Error,
     },
-    /// A file is larger than any of its kind.
-    #[error("{} has more than {max} bytes", path.display())]
+    /// A file exceeds its size limit.
+    #[error("{} exceeds the limit of {max} bytes", path.display())]
     TooLarge {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// bytes that are accepted
+        /// The limit in bytes.
         max: usize,
     },
-    /// A component without its manifest.
+    /// The component has no manifest.
     #[error("{} has no manifest; write {}", component.display(), manifest.display())]
     NoManifest {
-        /// the component
+        /// The component file.
         component: PathBuf,
-        /// where its manifest should be
+        /// Expected path of the manifest.
         manifest: PathBuf,
     },
-    /// WebAssembly that no manifest would make a plugin.
+    /// The file is WebAssembly but not a component.
     #[error("{}: {source}", path.display())]
     NotAComponent {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// what it is
+        /// The inspection error.
         #[source]
         source: LoadError,
     },
 }
 
 impl Package {
-    /// Reads the component at `path`, and what is beside it.
+    /// Reads the component at `path` with its manifest and signatures.
     ///
     /// # Errors
-    /// [`PackageError`].
+    /// See [`PackageError`].
     pub fn read(path: &Path) -> Result<Self, PackageError> {
         let manifest = path.with_extension("toml");
         let component = || path.to_owned();
         let found = bounded(&manifest, MAX_MANIFEST)?;
         let wasm = bounded(path, MAX_COMPONENT)?;
         let Some(text) = found else {
-            // a core module is the commoner mistake, and the one to mend first
+            // Report a core module first: it is the more common and more basic error.
             let wasm = wasm.filter(|wasm| wasm.starts_with(b"\0asm")).unwrap_or_default();
             return Err(match muster_wasm::inspect(&wasm) {
                 Err(source @ LoadError::NotAComponent(_)) if !wasm.is_empty() => {
@@ -87,22 +87,22 @@ impl Package {
         Ok(Self { wasm, manifest: text, signature })
     }
 
-    /// The manifest, read.
+    /// Parses the manifest.
     ///
     /// # Errors
-    /// [`LoadError::Manifest`].
+    /// Returns [`LoadError::Manifest`] if it is invalid.
     pub fn parse_manifest(&self) -> Result<Manifest, LoadError> {
         let text = std::str::from_utf8(&self.manifest);
         Manifest::parse(text.map_err(|error| LoadError::Manifest(format!("not UTF-8: {error}")))?)
     }
 
-    /// What a signature of it is over.
+    /// Returns the statement that signatures cover.
     pub fn statement(&self) -> Statement {
         Statement::of(&self.wasm, &self.manifest)
     }
 }
 
-/// The bytes of a file of at most `max`; none when there is no such file.
+/// Reads a file of at most `max` bytes. Returns `None` if it does not exist.
 fn bounded(path: &Path, max: usize) -> Result<Option<Bytes>, PackageError> {
     let unreadable = |source| PackageError::Unreadable { path: path.to_owned(), source };
     let file = match File::open(path) {
@@ -139,6 +139,6 @@ mod tests {
         assert!(package.parse_manifest().unwrap_err().to_string().contains("UTF-8"));
         std::fs::write(folder.path().join("a.sig"), vec![b'x'; MAX_FILE + 1]).unwrap();
         let error = Package::read(&path).unwrap_err().to_string();
-        assert!(error.ends_with("a.sig has more than 4096 bytes"), "{error}");
+        assert!(error.ends_with("a.sig exceeds the limit of 4096 bytes"), "{error}");
     }
 }

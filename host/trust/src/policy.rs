@@ -1,4 +1,4 @@
-//! Who is trusted, and what becomes of plugins that none of them signed.
+//! Trust policy: trusted keys and the handling of plugins that none of them signed.
 
 use super::package::Package;
 use super::signature::{SignatureError, Signatures};
@@ -8,75 +8,77 @@ use muster_settings::Settings;
 /// Where a plugin comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// the folder that the settings name
+    /// The configured plugin directory.
     Folder,
-    /// sent to the node while it runs, by an operator or another member
+    /// Installed at runtime by an operator or another member.
     Installed,
 }
 
-/// Why a plugin is not taken. Whose it is, the caller knows.
+/// Why a plugin is rejected. The caller adds the plugin's name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TrustError {
-    /// The file of signatures is none.
-    #[error("its signature file cannot be used: {0}; sign it again: muster plugin sign FILE --key KEY")]
+    /// The signature file is malformed.
+    #[error("invalid signature file: {0}; sign the plugin again: muster plugin sign FILE --key KEY")]
     Malformed(#[from] SignatureError),
-    /// A signature of other bytes. Refused whatever the policy is.
+    /// A signature does not match the files. Rejected under every policy.
     #[error(
-        "the signature by {key} is not of these files: the component, its manifest or the signature was changed after it \
-         was signed. Get all three from whoever signed them, or look at them and sign them yourself: muster plugin sign \
-         FILE --key KEY"
+        "the signature by {key} does not match these files: the component, manifest or signature was \
+         modified after signing. Get all three from the signer, or review and sign them yourself: \
+         muster plugin sign FILE --key KEY"
     )]
     Wrong {
-        /// who is said to have signed
+        /// The claimed signer.
         key: PublicKey,
     },
-    /// Nobody signed.
+    /// The plugin is not signed.
     #[error(
-        "it is not signed, and unsigned plugins are refused here. Sign it: muster plugin sign FILE --key KEY; or take \
-         unsigned ones, in [plugins]: unsigned = \"warn\""
+        "it is not signed, and this node rejects unsigned plugins. Sign it: muster plugin sign FILE \
+         --key KEY; or allow unsigned plugins in [plugins]: unsigned = \"warn\""
     )]
     Unsigned,
-    /// Only strangers signed.
+    /// No signer is trusted.
     #[error(
-        "it is signed by {}, and plugins.trust-keys has no such key. If that is a key you trust, add to [plugins]: \
-         trust-keys = [\"{}\"]",
+        "it is signed by {}, which is not in plugins.trust-keys. If you trust this key, add it to \
+         [plugins]: trust-keys = [\"{}\"]",
         signers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         signers.first().map(ToString::to_string).unwrap_or_default()
     )]
     Stranger {
-        /// who signed
+        /// The untrusted signers.
         signers: Vec<PublicKey>,
     },
 }
 
-/// How a plugin that is taken stands.
+/// Trust status of an admitted plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Signed by these, who are trusted.
+    /// Signed by these trusted keys.
     Trusted(Vec<TrustKey>),
-    /// Not by anybody who is trusted; taken because the policy says so.
+    /// Has no trusted signature, but the policy allows it.
     Tolerated {
-        /// who signed, unknown here
+        /// The untrusted signers, if any.
         signers: Vec<PublicKey>,
-        /// whether the log is to say so
+        /// Whether to log a warning.
         warn: bool,
     },
 }
 
-/// The operator's policy.
+/// Decides which plugins a node accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trust {
     keys: Vec<TrustKey>,
-    /// of the folder
+    /// Policy for the plugin directory.
     unsigned: Unsigned,
-    /// sent while the node runs
+    /// Policy for plugins installed at runtime.
     installed: Unsigned,
 }
 
 impl Trust {
-    /// What the operator wrote. What he left out: `deny` once there is a trust key, else `warn` in a cluster and `allow` for a
-    /// node that is alone. What is sent to a running node may come from anybody who reaches its API: unsigned it is denied
-    /// unless `warn` was written.
+    /// Creates a policy.
+    ///
+    /// `unsigned` defaults to `deny` if there is a trust key, otherwise to `warn` in a cluster and `allow` on
+    /// a standalone node. Anyone who can reach the API might install a plugin, so unsigned installs are
+    /// denied unless `warn` is set explicitly.
     pub fn new(keys: Vec<TrustKey>, unsigned: Option<Unsigned>, is_clustered: bool) -> Self {
         let left_out = match (keys.is_empty(), is_clustered) {
             (false, _) => Unsigned::Deny,
@@ -92,16 +94,17 @@ impl Trust {
         Self::new(settings.plugins.trust_keys.clone(), settings.plugins.unsigned, settings.is_clustered())
     }
 
-    /// Takes what one of `keys` signed; with no key, what anybody signed.
+    /// Returns a policy that requires a signature by one of `keys`. With no keys, it rejects only invalid
+    /// signatures.
     pub fn requiring(keys: Vec<TrustKey>) -> Self {
         let unsigned = if keys.is_empty() { Unsigned::Warn } else { Unsigned::Deny };
         Self { keys, unsigned, installed: unsigned }
     }
 
-    /// Judges a plugin that is not part of this program. To be asked before anything of it is compiled.
+    /// Checks a plugin against the policy. Call this before compiling any plugin that is not bundled.
     ///
     /// # Errors
-    /// [`TrustError`]. A signature that is not of these files is refused whatever the policy is.
+    /// See [`TrustError`]. An invalid signature is rejected under every policy.
     pub fn admit(&self, package: &Package, source: Source) -> Result<Standing, TrustError> {
         let signers = signers(package)?;
         let trusted: Vec<_> = self.keys.iter().filter(|one| signers.contains(&one.key)).cloned().collect();
@@ -120,16 +123,16 @@ impl Trust {
         }
     }
 
-    /// What the operator calls a key; none when it is not trusted.
+    /// Returns the configured name of a key, or `None` if it is not trusted.
     pub fn name(&self, key: &PublicKey) -> Option<&str> {
         self.keys.iter().find(|one| one.key == *key).map(|one| one.name.as_str())
     }
 }
 
-/// Who signed these files: every signature there is must be theirs.
+/// Verifies every signature and returns the signers.
 ///
 /// # Errors
-/// [`TrustError::Malformed`], [`TrustError::Wrong`].
+/// Returns [`TrustError::Malformed`] or [`TrustError::Wrong`].
 pub(crate) fn signers(package: &Package) -> Result<Vec<PublicKey>, TrustError> {
     let Some(text) = &package.signature else { return Ok(Vec::new()) };
     let statement = package.statement();
@@ -198,7 +201,7 @@ mod tests {
                 assert_eq!(error, TrustError::Malformed(SignatureError::Version));
             }
         }
-        // one of two that is wrong spoils both
+        // One invalid signature rejects the package even if another is valid.
         let mut package = signed(&[&team]);
         let other = Signatures::sign(&stranger, &super::super::Statement::of(b"", b""), None).to_string();
         let text = format!(

@@ -1,4 +1,4 @@
-//! `NAME.sig`, beside the component: a line with the version, then one line for each signature, its key and itself.
+//! The `NAME.sig` file: a version line, then one line per signature with its public key.
 
 use super::key::{SigningKey, verify};
 use super::statement::Statement;
@@ -9,21 +9,21 @@ use std::fmt;
 
 /// The first line.
 const VERSION: &str = "muster plugin signature v1";
-/// Signatures of one file: a key and the one that takes its place, an author and a reviewer.
+/// Maximum number of signatures in a file. Several allow key rotation and co-signing.
 pub const MAX_SIGNATURES: usize = 16;
-/// Bytes of the largest file.
+/// Maximum size of a signature file.
 pub(super) const MAX_FILE: usize = 4 << 10;
 
-/// Who signed, and their signature.
+/// A signature and its public key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Signature {
-    /// who
+    /// The signer's public key.
     pub key: PublicKey,
     bytes: [u8; 64],
 }
 
 impl Signature {
-    /// Whether it is of this statement.
+    /// Returns whether the signature is valid for `statement`.
     pub fn is_of(&self, statement: &Statement) -> bool {
         verify(&self.key, statement.bytes(), &self.bytes)
     }
@@ -35,35 +35,35 @@ impl fmt::Debug for Signature {
     }
 }
 
-/// Why a file holds no signatures.
+/// Error parsing a signature file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
-    /// Not such a file, or of a later release.
+    /// The version line is missing or unsupported.
     #[error("its first line is not \"{VERSION}\"")]
     Version,
-    /// A line that is no signature.
+    /// A line is malformed.
     #[error("line {0} is not a key and a signature, `ed25519:… …`")]
     Line(usize),
-    /// Nobody signed.
-    #[error("it holds no signature")]
+    /// The file has no signatures.
+    #[error("it contains no signature")]
     Empty,
-    /// More than anybody needs.
-    #[error("it holds more than {MAX_SIGNATURES} signatures")]
+    /// The file has too many signatures.
+    #[error("it contains more than {MAX_SIGNATURES} signatures")]
     TooMany,
-    /// The same key twice.
-    #[error("line {0}: this key has signed already")]
+    /// A key occurs twice.
+    #[error("line {0}: duplicate key")]
     Twice(usize),
 }
 
-/// All signatures of a file; at least one.
+/// The signatures of a file; never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signatures(Vec<Signature>);
 
 impl Signatures {
-    /// Reads a file.
+    /// Parses a signature file.
     ///
     /// # Errors
-    /// [`SignatureError`].
+    /// See [`SignatureError`].
     pub fn parse(text: &[u8]) -> Result<Self, SignatureError> {
         let text = std::str::from_utf8(text).map_err(|_| SignatureError::Version)?;
         let mut lines = text.lines().enumerate();
@@ -84,7 +84,7 @@ impl Signatures {
         if all.is_empty() { Err(SignatureError::Empty) } else { Ok(Self(all)) }
     }
 
-    /// The signature of `key` over `statement`, with those of `others` that are of the same statement.
+    /// Signs `statement` with `key`, keeping those of `others` that are still valid.
     pub fn sign(key: &SigningKey, statement: &Statement, others: Option<Self>) -> Self {
         let own = Signature { key: key.public(), bytes: key.sign(statement.bytes()) };
         let others = others.map_or_else(Vec::new, |others| others.0);
@@ -92,7 +92,7 @@ impl Signatures {
         Self(stay.take(MAX_SIGNATURES - 1).chain([own.clone()]).collect())
     }
 
-    /// Each of them.
+    /// Returns an iterator over the signatures.
     pub fn iter(&self) -> impl Iterator<Item = &Signature> {
         self.0.iter()
     }

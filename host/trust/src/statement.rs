@@ -1,5 +1,7 @@
-//! What is signed. The text begins with what it is and its version, so that a signature over it is good for nothing
-//! else, and has one form only: whoever has the two files can write it.
+//! The signed message.
+//!
+//! It starts with its purpose and version for domain separation. Its form is canonical, so it can be rebuilt
+//! from the two files.
 
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -9,24 +11,24 @@ use std::fmt;
 pub struct Statement(String);
 
 impl Statement {
-    /// Of these bytes, as they are.
+    /// Creates the statement for a component and its manifest.
     pub fn of(wasm: &[u8], manifest: &[u8]) -> Self {
         Self::of_digests(&sha256(wasm), &sha256(manifest))
     }
 
-    /// Of the bytes that have these digests, in lower-case hex.
+    /// Creates the statement from lower-case hex digests.
     pub fn of_digests(component: &str, manifest: &str) -> Self {
         Self(format!(
             "muster plugin statement v1\ncomponent sha256:{component}\nmanifest sha256:{manifest}\n"
         ))
     }
 
-    /// What is signed.
+    /// Returns the bytes to sign.
     pub fn bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
 
-    /// One digest for component and manifest together, `sha256:HEX`: what an upgrade is approved by.
+    /// Returns the package digest, `sha256:HEX`, which is used to approve upgrades.
     pub fn digest(&self) -> String {
         format!("sha256:{}", sha256(self.bytes()))
     }
@@ -38,7 +40,7 @@ impl fmt::Debug for Statement {
     }
 }
 
-/// Lower-case hex digits of the digest.
+/// Returns the SHA-256 of `bytes` in lower-case hex.
 pub fn sha256(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
 }
@@ -47,7 +49,7 @@ pub fn sha256(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// Signatures that were given out must stay good: this text never changes.
+    /// Existing signatures must stay valid, so this text must never change.
     #[test]
     fn the_text_is_fixed() {
         let statement = Statement::of(b"", b"abc");

@@ -1,5 +1,6 @@
-//! Generated from `wit/`, the newest released folder. Components of an older one with the same minor
-//! version link to it as they are; an incompatible one gets a module of its own, which maps
-//! what did not change onto it and converts the rest.
+//! Bindings generated from the newest released directory of `wit/`.
+//!
+//! Components built for an older directory with the same minor version link unchanged. An incompatible
+//! version gets its own module, which reuses the unchanged types and converts the rest.
 
 pub(crate) mod since_v0_1_4;

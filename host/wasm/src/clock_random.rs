@@ -1,4 +1,4 @@
-//! Where the time and the random bytes of a guest come from, each made of a function.
+//! Closure-based clocks and random sources for guests.
 
 use rand_core::TryRng;
 use std::{
@@ -15,7 +15,7 @@ use wasmtime_wasi::{
     clocks::{HostMonotonicClock, HostWallClock},
 };
 
-/// Tells the time since 1970.
+/// Returns the time since the Unix epoch.
 pub(crate) struct WallClock<F>(pub(crate) F);
 
 impl<F: Fn() -> Duration + Send> HostWallClock for WallClock<F> {
@@ -28,7 +28,7 @@ impl<F: Fn() -> Duration + Send> HostWallClock for WallClock<F> {
     }
 }
 
-/// Tells nanoseconds since any fixed moment.
+/// Returns nanoseconds since an arbitrary fixed instant.
 pub(crate) struct MonotonicClock<F>(pub(crate) F);
 
 impl<F: Fn() -> u64 + Send> HostMonotonicClock for MonotonicClock<F> {
@@ -41,7 +41,7 @@ impl<F: Fn() -> u64 + Send> HostMonotonicClock for MonotonicClock<F> {
     }
 }
 
-/// Fills with random bytes.
+/// Fills a buffer with random bytes.
 pub(crate) struct RandomBytes<F>(pub(crate) F);
 
 impl<F: FnMut(&mut [u8])> TryRng for RandomBytes<F> {
@@ -65,28 +65,28 @@ impl<F: FnMut(&mut [u8])> TryRng for RandomBytes<F> {
     }
 }
 
-/// The time since 1970, as wasmtime's own clock tells it.
+/// Returns the time since the Unix epoch, like wasmtime's own clock.
 pub(crate) fn wall_time() -> Duration {
-    #[allow(clippy::disallowed_methods, reason = "what a guest is told of the time")]
+    #[allow(clippy::disallowed_methods, reason = "this is the guest's wall clock")]
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Nanoseconds of `time`.
+/// Converts to nanoseconds, saturating.
 pub(crate) fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Fresh random bytes.
+/// Fills `bytes` with random data.
 pub(crate) fn random(bytes: &mut [u8]) {
     rand::RngCore::fill_bytes(&mut rand::rng(), bytes);
 }
 
-/// Whether a guest asked for the time or for chance.
+/// Records whether a guest read a clock or a random source.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Noticed(Arc<AtomicBool>);
 
 impl Noticed {
-    /// Real sources, of which it is noticed when they are asked.
+    /// Installs real clocks and random sources that set the flag when read.
     pub(crate) fn watch(&self, builder: &mut WasiCtxBuilder) {
         let began = Instant::now();
         let [wall, monotonic, secure, insecure] = std::array::from_fn(|_| self.clone());
@@ -102,7 +102,7 @@ impl Noticed {
         source()
     }
 
-    /// Whether any was asked since this was called last.
+    /// Returns and clears the flag.
     pub(crate) fn take(&self) -> bool {
         self.0.swap(false, Ordering::Relaxed)
     }

@@ -1,229 +1,232 @@
-//! What can go wrong with a plugin: one error per operation, each with the plugin's name.
+//! Plugin errors: one type per operation, each naming the plugin.
 
 use muster_core::plugin::PluginKind;
 use std::time::Duration;
 
-/// The host itself could not start.
+/// Error starting the plugin host.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// the compiler or the instance pool refused its settings
+    /// The compiler or the instance pool rejected its configuration.
     #[error("cannot start the WebAssembly engine: {0}")]
     Engine(String),
-    /// the threads of the guests could not be started
-    #[error("cannot start the guests' runtime")]
+    /// The guest threads could not be started.
+    #[error("cannot start the guest runtime")]
     Runtime(#[source] std::io::Error),
-    /// a bound that makes no sense
+    /// An option is invalid.
     #[error("{0}")]
     Options(String),
 }
 
-/// A component that is not taken in, and why.
+/// Error loading a component.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// not a manifest; names the key
+    /// The manifest is invalid. The message names the key.
     #[error("manifest: {0}")]
     Manifest(String),
-    /// not a WebAssembly component
+    /// The file is not a WebAssembly component.
     #[error("not a WebAssembly component: {0}")]
     NotAComponent(String),
-    /// the file is larger than any component may be
-    #[error("the component has {size} bytes, at most {max} are accepted")]
+    /// The file exceeds the maximum component size.
+    #[error("the component is {size} bytes; the maximum is {max}")]
     TooLarge {
-        /// bytes of the file
+        /// File size in bytes.
         size: usize,
-        /// bytes that are accepted
+        /// Maximum size in bytes.
         max: usize,
     },
-    /// the bytes are not those that the manifest names
-    #[error("{plugin}: the component has sha256 {found}, its manifest says {expected}")]
+    /// The digest does not match the manifest.
+    #[error("{plugin}: the component has sha256 {found}, but its manifest says {expected}")]
     Digest {
-        /// name in the manifest
+        /// Plugin name from the manifest.
         plugin: String,
-        /// sha256 of the bytes
+        /// SHA-256 of the component.
         found: String,
-        /// sha256 in the manifest
+        /// SHA-256 in the manifest.
         expected: String,
     },
-    /// exports none of the worlds
+    /// The component implements none of the worlds.
     #[error("the component exports none of {known}; it exports: {found}")]
     NoWorld {
-        /// the interfaces that make a plugin
+        /// The interfaces of which a plugin must export one.
         known: String,
-        /// what it exports
+        /// The component's exports.
         found: String,
     },
-    /// made for a version of the interfaces that this node does not have
-    #[error("{plugin}: made for muster:plugin@{found}, this node has {supported}")]
+    /// The component targets an unsupported interface version.
+    #[error("{plugin}: built for muster:plugin@{found}, but this node supports {supported}")]
     Version {
-        /// name in the manifest
+        /// Plugin name from the manifest.
         plugin: String,
-        /// version that the component was made for
+        /// Version that the component targets.
         found: String,
-        /// version of this node
+        /// Version that this node supports.
         supported: String,
     },
-    /// the manifest and the component disagree about the kind
-    #[error("{plugin}: the manifest says {}, the component is a {}", expected.world(), found.world())]
+    /// The component's kind does not match the manifest.
+    #[error("{plugin}: the manifest says {}, but the component is a {}", expected.world(), found.world())]
     Kind {
-        /// name in the manifest
+        /// Plugin name from the manifest.
         plugin: String,
-        /// kind in the manifest
+        /// Kind in the manifest.
         expected: PluginKind,
-        /// kind of the component
+        /// Kind of the component.
         found: PluginKind,
     },
-    /// it asks for more than its manifest grants
+    /// The component imports an interface that its manifest does not grant.
     #[error("{plugin}: imports {import}, which its manifest does not grant; {hint}")]
     NotGranted {
-        /// name in the manifest
+        /// Plugin name from the manifest.
         plugin: String,
-        /// the import that is one too many
+        /// The import that is not granted.
         import: String,
-        /// the line for the manifest, or why there is none
+        /// The manifest line to add, or why none would help.
         hint: String,
     },
-    /// could not be compiled or linked
-    #[error("{plugin}: cannot be compiled: {text}")]
+    /// Compiling or linking failed.
+    #[error("{plugin}: failed to compile: {text}")]
     Compile {
-        /// name in the manifest
+        /// Plugin name from the manifest.
         plugin: String,
-        /// the compiler's words
+        /// Compiler message.
         text: String,
     },
-    /// what it says about itself cannot be true
-    #[error("{plugin}: its description is wrong: {text}")]
+    /// The plugin's descriptor is invalid.
+    #[error("{plugin}: invalid descriptor: {text}")]
     Description {
-        /// name in the manifest
+        /// Plugin name from the manifest.
         plugin: String,
-        /// what is wrong
+        /// Description of the problem.
         text: String,
     },
-    /// it broke when it was asked what it is
-    #[error("cannot be described: {0}")]
+    /// The `describe` call failed.
+    #[error("describe failed: {0}")]
     Describe(PluginError),
-    /// the host is being stopped
+    /// The host is shutting down.
     #[error("the plugin host is stopping")]
     Stopped,
 }
 
-/// What a guest says when it could not do its work.
+/// Kind of fault reported by a guest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FaultKind {
-    /// the settings are of no use; the operator's to mend
+    /// The settings are invalid; the operator must fix them.
     BadSettings,
-    /// asked for something that it cannot do
+    /// The plugin does not support the request.
     Unsupported,
-    /// anything else
+    /// Any other fault.
     Internal,
 }
 
-/// A call that ended without an answer. Never says anything about the target: health, membership and pushed
-/// lists stay as they were.
+/// Error of a plugin call. It says nothing about the target: health, membership and pushed lists remain
+/// unchanged.
+///
+/// Messages of guest failures are stored in traces and compared on replay, so rewording one makes existing
+/// traces diverge.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PluginError {
-    /// the guest broke: panic, wild pointer, stack or memory exhausted
+    /// The guest trapped: panic, invalid pointer, stack overflow or out of memory.
     #[error("{plugin}: trapped: {text}")]
     Trap {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// the trap, with the guest's last words
+        /// The trap, followed by the guest's standard error output.
         text: String,
     },
-    /// not done in time, and not because the target was slow
+    /// The deadline expired for a reason other than a slow target.
     #[error("{plugin}: not done after {after:?}")]
     Deadline {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// the wall time it had
+        /// Wall-clock time allowed.
         after: Duration,
     },
-    /// more CPU than a call may use
+    /// The call exceeded its CPU limit.
     #[error("{plugin}: used more than {limit:?} of CPU")]
     Cpu {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// what a call may use
+        /// CPU limit per call.
         limit: Duration,
     },
-    /// the guest said that it could not do its work
+    /// The guest reported a fault.
     #[error("{plugin}: {message}")]
     Fault {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// which of the three
+        /// Kind of fault.
         kind: FaultKind,
-        /// its words
+        /// The guest's message.
         message: String,
     },
-    /// it could not do its work because it was refused something that is not granted
-    #[error("{plugin}: {message}: it asked for what it is not granted; {grant}")]
+    /// The guest failed after an access was denied for lack of a grant.
+    #[error("{plugin}: {message}: access is not granted; {grant}")]
     Refused {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// its words
+        /// The guest's message.
         message: String,
-        /// where to add which line
+        /// The line to add, and where.
         grant: String,
     },
-    /// no place for the call in time; says nothing about the plugin
-    #[error("{plugin}: no place for another call: {text}")]
+    /// No capacity for the call became available in time. Not the plugin's fault.
+    #[error("{plugin}: overloaded: {text}")]
     Overloaded {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// which bound was reached
+        /// The limit that was reached.
         text: String,
     },
-    /// called off after repeated faults
-    #[error("{plugin}: in quarantine for another {retry_in:?}{}", if *is_for_all { "" } else { ", for this service alone" })]
+    /// The plugin is quarantined after repeated faults.
+    #[error("{plugin}: quarantined for another {retry_in:?}{}", if *is_for_all { "" } else { ", for this service only" })]
     Quarantined {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// false: only the service that it keeps failing for has to do without it
+        /// `false` if the quarantine applies only to the service for which the plugin keeps failing.
         is_for_all: bool,
-        /// when a trial call will be let through
+        /// Time until a trial call is admitted.
         retry_in: Duration,
     },
-    /// called off by an operator, until one lets it be called again
-    #[error("{plugin}: called off by an operator")]
+    /// An operator has disabled the plugin.
+    #[error("{plugin}: disabled by an operator")]
     CalledOff {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
     },
-    /// it answered more than an answer may hold
+    /// The output exceeds a limit.
     #[error("{plugin}: answered too much: {text}")]
     OutputTooLarge {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// which bound was passed
+        /// The limit that was exceeded.
         text: String,
     },
-    /// it answered what cannot be right, such as an index past the end of the list
+    /// The output is invalid, such as an index past the end of the list.
     #[error("{plugin}: answered wrongly: {text}")]
     WrongAnswer {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// what is wrong
+        /// Description of the problem.
         text: String,
     },
-    /// the endpoint of a lookup, or one that a check asks beside its target, did not answer in time; says nothing about
-    /// the plugin
-    #[error("{plugin}: was still waiting for its endpoint after {after:?}")]
+    /// A lookup's endpoint, or a check's endpoint other than its target, did not respond in time. Not the
+    /// plugin's fault.
+    #[error("{plugin}: endpoint timed out after {after:?}")]
     EndpointTimedOut {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// the wall time it had
+        /// Wall-clock time allowed.
         after: Duration,
     },
-    /// the host is being stopped
+    /// The host is shutting down.
     #[error("{plugin}: the plugin host is stopping")]
     Stopped {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
     },
 }
 
 impl PluginError {
-    /// A stable dotted word for metrics and logs.
+    /// Returns a stable dotted code for metrics and logs.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::Trap { .. } => "plugin.trap",
@@ -243,7 +246,7 @@ impl PluginError {
         }
     }
 
-    /// Every word that [`Self::code`] may give, for metrics that list them all.
+    /// All values of [`Self::code`], for metrics that enumerate them.
     pub const CODES: [&'static str; 14] = [
         "plugin.trap",
         "plugin.deadline",
@@ -261,11 +264,11 @@ impl PluginError {
         "plugin.stopped",
     ];
 
-    /// Whether it counts towards the plugin's quarantine.
+    /// Returns whether the error counts toward the plugin's quarantine.
     ///
-    /// Bad settings do not: they belong to one service, and one tenant's mistake must not take the plugin away
-    /// from all others. Nor does what a member lookup says that it could not do: that is its source, which is away
-    /// for as long as it is, and must be seen as soon as it is back.
+    /// Bad settings do not: one tenant's mistake must not disable the plugin for all others. Nor do faults
+    /// reported by a member lookup: they mean that its source is unavailable, and recovery must be noticed
+    /// immediately.
     pub const fn counts_against(&self, kind: PluginKind) -> bool {
         match self {
             Self::Fault { .. } if matches!(kind, PluginKind::MemberLookup) => false,

@@ -1,4 +1,4 @@
-//! The plugin host: the guests' runtime, loading and listing.
+//! The plugin host: owns the guest runtime, and loads and lists plugins.
 
 use crate::error::{HostError, LoadError};
 use crate::kinds::health_check::HealthCheck;
@@ -33,30 +33,32 @@ use tokio::{
     time::Instant,
 };
 
-/// How nice the compiler is to everybody else while it prepares a version that takes another one's place: Linux
-/// counts a thread's own niceness from -20 to 19, 0 for others.
+/// Niceness of the thread that compiles a replacement version. On Linux niceness is per thread, from -20 to
+/// 19, default 0.
 const BACKGROUND: i32 = 10;
-/// Plugins that are loaded at once. What was compiled before is there in milliseconds, and a node that starts serves nobody yet.
+/// Maximum number of plugins loaded concurrently. Cached code loads in milliseconds, and a starting node
+/// serves no clients yet.
 const LOADERS: usize = 4;
-/// How often idle instances are looked through.
+/// Interval between sweeps for idle instances.
 const SWEEP: Duration = Duration::from_secs(10);
 
-/// Bounds of the whole host.
+/// Host-wide options and limits.
 #[derive(Clone, Debug)]
 pub struct HostOptions {
-    /// folder for compiled code, made with mode 0700; none compiles at every start
+    /// Directory for compiled code, created with mode 0700. `None` compiles at every start.
     pub cache_dir: Option<PathBuf>,
-    /// instances that may exist at once, 16 to [`crate::MAX_POOL`]
+    /// Maximum number of live instances, from 16 to [`crate::MAX_POOL`].
     pub pool: u32,
-    /// threads that run guests
+    /// Number of threads that run guests.
     pub guest_threads: usize,
-    /// calls over all plugins at once; the rest of the pool is for idle instances
+    /// Maximum number of concurrent calls across all plugins. The rest of the pool holds idle instances.
     pub max_in_flight: usize,
-    /// places beyond their targets that health checks may reach, by name, if their manifests ask for them, too
+    /// Hosts besides the target that a health check may reach if its manifest also requests them, by plugin
+    /// name.
     pub hosts: BTreeMap<String, Vec<HostRule>>,
-    /// what plugins may use at most, by name
+    /// Resource caps, by plugin name.
     pub bounds: BTreeMap<String, Bounds>,
-    /// whom names of such places are asked of; none means the servers of `/etc/resolv.conf`
+    /// DNS server for resolving those hosts. `None` uses the servers in `/etc/resolv.conf`.
     pub name_server: Option<SocketAddr>,
 }
 
@@ -75,17 +77,17 @@ impl Default for HostOptions {
     }
 }
 
-/// Loads plugins and hands out handles to call them. Cloning is cheap; the last clone or handle that is dropped ends
-/// the guests' threads.
+/// Loads plugins and returns handles to call them. Cloning is cheap. Dropping the last clone or handle stops
+/// the guest threads.
 #[derive(Clone)]
 pub struct PluginHost(Arc<HostInner>);
 
 impl PluginHost {
-    /// Starts the engine and the guests' threads.
+    /// Starts the engine and the guest threads.
     ///
     /// # Errors
-    /// [`HostError`]: bounds that make no sense, or a machine without room for them. A cache folder that cannot be
-    /// trusted is a warning in the log: the host then compiles at every start.
+    /// Returns [`HostError`] if the options are invalid or the machine lacks the resources. An untrusted
+    /// cache directory only logs a warning; the host then compiles at every start.
     pub fn new(options: HostOptions) -> Result<Self, HostError> {
         if options.max_in_flight == 0 || options.max_in_flight > options.pool as usize {
             return Err(HostError::Options("max_in_flight must be from 1 to the size of the pool".into()));
@@ -121,11 +123,11 @@ impl PluginHost {
         Ok(Self(inner))
     }
 
-    /// Takes in a component under its manifest's name. A former version of that name and kind is replaced: calls in
-    /// flight finish on it, its idle instances are dropped.
+    /// Loads a component under its manifest's name, replacing any version of the same name and kind.
+    /// In-flight calls finish on the previous version, and its idle instances are dropped.
     ///
     /// # Errors
-    /// [`LoadError`]; the former version then stays.
+    /// Returns [`LoadError`] and leaves the previous version active.
     pub fn load(&self, wasm: Bytes, manifest: Manifest) -> BoxFuture<'_, Result<PluginInfo, LoadError>> {
         Box::pin(async move {
             let version = self.prepare(wasm, manifest).await?;
@@ -141,11 +143,11 @@ impl PluginHost {
         })
     }
 
-    /// Compiles a component and has it describe itself. It can be called through what this answers; nobody else
-    /// calls it before [`PluginHost::activate`].
+    /// Compiles a component and fetches its descriptor. Until [`PluginHost::activate`], it can be called only
+    /// through the returned version.
     ///
     /// # Errors
-    /// [`LoadError`].
+    /// Returns [`LoadError`] if the component is rejected.
     pub fn prepare(
         &self,
         wasm: Bytes,
@@ -170,13 +172,13 @@ impl PluginHost {
         })
     }
 
-    /// Makes `version` the one that is called by its name. Answers the former one: calls in flight finish on it, and
-    /// it can be made the active version again.
+    /// Makes `version` the active version. Returns the previous one, which finishes its in-flight calls and
+    /// can be reactivated.
     pub fn activate(&self, version: &PluginVersion) -> Option<PluginVersion> {
         version.register(&self.0)
     }
 
-    /// The version that is called by this name.
+    /// Returns the active version of a plugin.
     pub fn active(&self, kind: PluginKind, name: &str) -> Option<PluginVersion> {
         let inner = Arc::clone(&self.0);
         Some(match kind {
@@ -186,38 +188,38 @@ impl PluginHost {
         })
     }
 
-    /// From the next dial on, the health check of this name may reach these places beyond its targets, as far as its
-    /// manifest asks for them, and no others. All its versions, those that come later, too.
+    /// Replaces the hosts besides its targets that the named health check may reach, provided that its
+    /// manifest requests them. Applies from the next dial, to all current and future versions.
     pub fn grant_hosts(&self, name: &str, hosts: Vec<HostRule>) {
         self.0.core.granted.grant(name, hosts);
     }
 
-    /// Whether calls that nobody waits for may begin: at least a quarter of the places is free.
+    /// Returns whether background calls may start: at least a quarter of the permits are free.
     pub fn has_room(&self) -> bool {
         self.0.core.in_flight.available_permits() > self.0.max_in_flight / 4
     }
 
-    /// Every plugin, by kind and name.
+    /// Lists all plugins, ordered by kind and name.
     pub fn list(&self) -> Vec<PluginInfo> {
         self.0.list()
     }
 
-    /// The health check of that name.
+    /// Returns the named health check.
     pub fn health_check(&self, name: &str) -> Option<HealthCheck> {
         Some(HealthCheck::new(Arc::clone(&self.0), Of::Newest(slot(&self.0.checks, name)?)))
     }
 
-    /// The member lookup of that name.
+    /// Returns the named member lookup.
     pub fn member_lookup(&self, name: &str) -> Option<MemberLookup> {
         Some(MemberLookup::new(Arc::clone(&self.0), slot(&self.0.lookups, name)?))
     }
 
-    /// The push filter of that name.
+    /// Returns the named push filter.
     pub fn push_filter(&self, name: &str) -> Option<PushFilter> {
         Some(PushFilter::new(Arc::clone(&self.0), slot(&self.0.filters, name)?))
     }
 
-    /// The names of one kind, in order.
+    /// Returns the sorted names of all plugins of one kind.
     pub fn names(&self, kind: PluginKind) -> Vec<String> {
         match kind {
             PluginKind::HealthCheck => names(&self.0.checks),
@@ -230,7 +232,7 @@ impl PluginHost {
         &self.0
     }
 
-    /// The guests' runtime, for callers that schedule calls on it themselves (see `check_here`).
+    /// Returns the guest runtime, for callers that schedule calls on it themselves (see `check_inline`).
     #[doc(hidden)]
     pub fn guest_runtime(&self) -> Handle {
         self.0.handle.clone()
@@ -251,14 +253,14 @@ impl HostInner {
         wasm: Bytes,
         manifest: Manifest,
     ) -> Result<Arc<Plugin<W>>, LoadError> {
-        // it is never closed
+        // The semaphore is never closed.
         let turn = self.loading.acquire().await;
         let inner = Arc::clone(self);
-        // while another version does the work there is no hurry
+        // Compile at low priority while another version is serving.
         let in_the_background = slot(registry, &manifest.plugin.name).is_some();
         let preparing = move || {
             if in_the_background {
-                // where that is not allowed it only takes more of the machine
+                // If this is not permitted, compilation just runs at normal priority.
                 let _ = setpriority_process(None, BACKGROUND);
             }
             let found = loader::examine(&wasm, &manifest)?;
@@ -275,8 +277,8 @@ impl HostInner {
     }
 }
 
-/// Runs what takes long on a thread of its own, whose priority nobody else inherits. None: there is no room for one
-/// more, or it panicked.
+/// Runs slow work on a dedicated thread, so that its priority affects nothing else. Returns `None` if the
+/// thread cannot be spawned or panics.
 async fn on_a_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, end) = oneshot::channel();
     let work = move || drop(done.send(work()));
@@ -288,7 +290,8 @@ fn runtime(threads: usize) -> Result<Runtime, HostError> {
     Builder::new_multi_thread()
         .worker_threads(threads.max(1))
         .max_blocking_threads(8)
-        // a guest may run for a whole epoch between two looks at timers and I/O; look more often than usual
+        // A guest may run for a whole epoch between polls of timers and I/O, so poll more often than the
+        // default.
         .event_interval(8)
         .thread_name("plugin-guests")
         .enable_all()
@@ -299,7 +302,7 @@ fn runtime(threads: usize) -> Result<Runtime, HostError> {
 fn open_cache(folder: &std::path::Path) -> Option<Cache> {
     Cache::open(folder)
         .inspect_err(|error| {
-            tracing::warn!(folder = %folder.display(), %error, "compiled plugins are not kept");
+            tracing::warn!(folder = %folder.display(), %error, "compiled code cache is disabled");
         })
         .ok()
 }

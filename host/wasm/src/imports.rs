@@ -1,4 +1,4 @@
-//! What the host does for a guest: one file per interface of the WIT package.
+//! Host functions available to guests, one file per WIT interface.
 
 pub(crate) mod candidates;
 pub(crate) mod dial;

@@ -1,6 +1,6 @@
-//! Text from guests, made fit for logs and answers.
+//! Sanitises guest text for logs and responses.
 
-/// `text` without control characters and cut to `most` bytes.
+/// Replaces control characters in `text` and truncates it to `max_len` bytes.
 pub(crate) fn one_line(text: &str, most: usize) -> String {
     let text = text.trim_end();
     if text.len() <= most && text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
@@ -17,7 +17,7 @@ pub(crate) fn one_line(text: &str, most: usize) -> String {
     line
 }
 
-/// `text` itself, cut to `most` bytes at a character's edge.
+/// Truncates `text` to at most `max_len` bytes, at a character boundary.
 pub(crate) fn cut(mut text: String, most: usize) -> String {
     if text.len() > most {
         let edge = (0..=most).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);

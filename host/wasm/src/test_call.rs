@@ -1,4 +1,4 @@
-//! One call of a plugin for its author: recorded from the live host, or answered from a trace.
+//! Test calls for plugin authors: recorded against the live host, or replayed from a trace.
 
 use crate::error::PluginError;
 use crate::host::PluginHost;
@@ -22,71 +22,72 @@ use muster_core::{
 use serde_json::{Value, json};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-/// What a secret setting holds in a trace.
+/// Placeholder for a secret setting in a trace.
 const WITHHELD: &str = "withheld";
 
-/// A call that the live host answers.
+/// A call to execute against the live host.
 #[derive(Clone)]
 pub enum LiveCall {
-    /// of a health check
+    /// A health check call.
     Check(CheckCall),
-    /// of a member lookup
+    /// A member lookup call.
     Find(LookupCall),
-    /// of a push filter
+    /// A push filter call.
     Select(FilterCall),
 }
 
-/// How a call went.
+/// Result of a recorded or replayed call.
 #[derive(Clone, Debug)]
 pub struct Trial {
-    /// everything that happened; of a replay what happened now
+    /// Trace of the call. For a replay, of the new run.
     pub trace: Trace,
-    /// wall time of the call, without the wait for a place
+    /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
-    /// what it cost
+    /// Resources used.
     pub cost: Cost,
-    /// the first thing that a replay did otherwise
+    /// The first divergence of a replay.
     pub diverged: Option<Divergence>,
-    /// a secret setting can be read in the answer, the error, or what was logged
+    /// Whether a secret setting appears in the result, the error or the log.
     pub shows_secret: bool,
-    /// where to add which line, to allow the first thing that was refused for want of a grant or a limit
+    /// The line to add, and where, to allow the first access denied by a grant or limit.
     pub refused: Option<String>,
 }
 
-/// A call that could not be tried at all.
+/// Error that prevented a test call.
 #[derive(Debug, thiserror::Error)]
 pub enum TrialError {
-    /// nothing of that name and kind is loaded
-    #[error("no {} is called {plugin:?}", kind.world())]
+    /// No plugin of this name and kind is loaded.
+    #[error("no {} named {plugin:?} is loaded", kind.world())]
     Unknown {
-        /// the name
+        /// Plugin name.
         plugin: String,
-        /// the kind
+        /// Plugin kind.
         kind: PluginKind,
     },
-    /// it has sockets of its own
+    /// The plugin uses WASI sockets.
     #[error(
-        "{plugin}: has the grant wasi-sockets; what goes over its own sockets does not pass through the host, so it \
-         can be neither recorded nor replayed; use `dial` instead"
+        "{plugin}: cannot be recorded or replayed because traffic on wasi-sockets bypasses the host; \
+         use `dial` instead"
     )]
     Sockets {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
     },
-    /// a number in the trace that cannot be read
-    #[error("the trace's {0} cannot be read")]
+    /// A field of the trace is invalid.
+    #[error("the trace's {0} is invalid")]
     Field(&'static str),
-    /// the host is being stopped
+    /// The host is shutting down.
     #[error(transparent)]
     Plugin(#[from] PluginError),
 }
 
 impl PluginHost {
-    /// Makes one call and writes down all that happens in it. The call is not counted, and quarantine does not hold
-    /// it up. `reuse`: in an instance that may have served such calls before, and may serve more.
+    /// Executes and records one call. It is not counted and bypasses quarantine. With `reuse`, the instance
+    /// may be shared with other such calls.
     ///
     /// # Errors
-    /// [`TrialError`]. A call that failed is a [`Trial`] too: its end says how.
+    /// Returns [`TestCallError`] if the call cannot be made. A failed call still returns a
+    /// [`TestCallReport`].
     pub fn record<'a>(
         &'a self,
         plugin: &'a str,
@@ -103,10 +104,11 @@ impl PluginHost {
         })
     }
 
-    /// Makes the call of a trace again, with the answers of the trace.
+    /// Replays a trace.
     ///
     /// # Errors
-    /// [`TrialError`]. A call that went otherwise is a [`Trial`] too: it says where it [`diverged`](Trial::diverged).
+    /// Returns [`TestCallError`] if the call cannot be made. A call that
+    /// [`diverged`](TestCallReport::diverged) still returns a [`TestCallReport`].
     pub fn replay<'a>(
         &'a self,
         plugin: &'a str,
@@ -122,11 +124,11 @@ impl PluginHost {
         })
     }
 
-    /// Makes the call of a trace again, with the answers of the trace as far as they fit what is asked. For traces
-    /// that were changed: the plugin may do what it likes, as long as it does not break.
+    /// Replays a trace, using its results wherever they match the plugin's calls. For mutated traces: the
+    /// plugin may do anything except crash.
     ///
     /// # Errors
-    /// [`TrialError`].
+    /// Returns [`TestCallError`] if the call cannot be made.
     pub fn improvise<'a>(
         &'a self,
         plugin: &'a str,
@@ -182,7 +184,7 @@ fn find<W: World>(registry: &Registry<W>, name: &str) -> Result<Arc<Plugin<W>>, 
     Ok(plugin)
 }
 
-/// Where the answers come from, and what the end should be.
+/// Source of host call results, and the expected outcome.
 struct Scene<'a, T> {
     reuse: bool,
     tape: T,
@@ -215,7 +217,7 @@ impl<T: FnOnce(Vec<String>) -> Tape + Clone> Scene<'_, T> {
         let end = match &report.result {
             Ok(answer) => End::Answer(words(answer)),
             Err(Failure::OutsideTooSlow) => End::TimedOut,
-            // without the time that it took, which is never the same again
+            // Omit the duration, which differs on every run.
             Err(Failure::EndpointTooSlow) => End::Error {
                 code: "plugin.endpoint-timed-out".to_owned(),
                 message: format!("{}: was still waiting for an endpoint beyond its target", head.plugin),
@@ -246,7 +248,7 @@ fn ends_otherwise(steps: &[Step], expected: &End, found: &End) -> Option<Diverge
     differs.then(|| Divergence { step: steps.len() + 1, expected: text(expected), found: text(found) })
 }
 
-/// The end without the secret that it shows.
+/// Redacts secrets from the outcome.
 fn struck(tape: &Tape, said: &str, end: End) -> End {
     let code = if let End::Error { code, .. } = end { code } else { "answer".to_owned() };
     let fallback = End::Error { code, message: "shows a secret".to_owned() };
@@ -297,10 +299,11 @@ fn select_question(call: &FilterCall) -> Question {
     })
 }
 
-/// The call of a trace. What it reaches is of no importance: the tape answers.
+/// Builds the call described by a trace. Its access scope is irrelevant because results come from the tape.
 fn call_of(trace: &Trace) -> Result<LiveCall, TrialError> {
     let recorded = Duration::from_millis(trace.head.deadline_ms.into());
-    // no answer of the tape takes time, but this machine may be slower; a plugin that dawdled does so again
+    // Replayed results take no time, but this machine may be slower. A call that hit its deadline must hit it
+    // again.
     let dawdled = matches!(&trace.end, End::Error { code, .. } if code == "plugin.deadline");
     let deadline = if dawdled { recorded } else { recorded * 2 + Duration::from_secs(1) };
     Ok(match trace.head.question.clone() {
@@ -366,7 +369,7 @@ fn selection(said: &Selection) -> Value {
     }
 }
 
-/// A list of which only the length is known.
+/// An instance list of which only the length is known.
 struct Unseen(u32);
 
 impl Candidates for Unseen {

@@ -1,4 +1,4 @@
-//! One version of a plugin by itself: it can be asked before it is the one that everybody calls, and after.
+//! A specific plugin version, callable before it is activated and after it is replaced.
 
 use crate::error::PluginError;
 use crate::input::requests::FilterCall;
@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, LookupAnswer, Selection, SettingProblem, Settings};
 use std::sync::Arc;
 
-/// A version of a plugin that is compiled and can be called, active or not. Cloning is cheap.
+/// A compiled, callable plugin version, active or not. Cloning is cheap.
 #[derive(Clone)]
 pub struct PluginVersion {
     plugin: Kind,
@@ -27,7 +27,7 @@ enum Kind {
     Filter(Arc<Plugin<FilterWorld>>),
 }
 
-/// The same for all three kinds.
+/// Evaluates an expression for any of the three kinds.
 macro_rules! each {
     ($of:expr, $plugin:ident => $what:expr) => {
         match $of {
@@ -67,25 +67,25 @@ impl PluginVersion {
         Some(Self { plugin, host: Arc::clone(host) })
     }
 
-    /// What is known of it, and what it did since it was compiled.
+    /// Returns its status and its metrics since it was compiled.
     pub fn info(&self) -> PluginInfo {
         each!(&self.plugin, plugin => registry::info(plugin))
     }
 
-    /// What it asks to reach and use.
+    /// Returns its manifest, with the requested grants and limits.
     pub fn manifest(&self) -> Manifest {
         each!(&self.plugin, plugin => plugin.signed_manifest())
     }
 
-    /// What it says that it is.
+    /// Returns its descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
         each!(&self.plugin, plugin => Arc::clone(&plugin.descriptor))
     }
 
-    /// What is wrong with the settings: first by the schema, then by the plugin itself. Secrets are not shown to it.
+    /// Validates settings against the schema, then with the plugin. Secrets are masked.
     ///
     /// # Errors
-    /// [`PluginError`]: the plugin could not be asked, or broke.
+    /// Returns [`PluginError`] if the plugin could not be called or failed.
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
@@ -95,7 +95,7 @@ impl PluginVersion {
         })
     }
 
-    /// A handle to this version alone; none when it is no health check.
+    /// Returns a handle pinned to this version, or `None` if it is not a health check.
     pub fn health_check(&self) -> Option<HealthCheck> {
         match &self.plugin {
             Kind::Check(plugin) => {
@@ -105,10 +105,11 @@ impl PluginVersion {
         }
     }
 
-    /// How many of a list this version leaves to a subscriber; none when it is no filter.
+    /// Returns the number of instances that this version selects for a subscriber, or `None` if it is not a
+    /// filter.
     ///
     /// # Errors
-    /// [`PluginError`]: there is no answer.
+    /// Returns [`PluginError`] if the call failed.
     pub fn leaves(&self, call: FilterCall) -> Option<BoxFuture<'_, Result<usize, PluginError>>> {
         let Kind::Filter(plugin) = &self.plugin else { return None };
         let (plugin, name, count) = (Arc::clone(plugin), Arc::clone(&plugin.name), call.candidates.count());
@@ -121,11 +122,11 @@ impl PluginVersion {
         }))
     }
 
-    /// Which servers this version finds, asked what its plugin was asked last, as if for the first time; none when it is no lookup, or
-    /// not the one in use.
+    /// Repeats the plugin's most recent lookup on this version, without a cookie. Returns `None` if it is not
+    /// a lookup, or not the lookup in use.
     ///
     /// # Errors
-    /// [`PluginError`]: there is no answer.
+    /// Returns [`PluginError`] if the call failed.
     pub fn finds(&self) -> Option<BoxFuture<'_, Result<LookupAnswer, PluginError>>> {
         let Kind::Lookup(plugin) = &self.plugin else { return None };
         let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
@@ -136,12 +137,12 @@ impl PluginVersion {
         }))
     }
 
-    /// It will not be called again for now: its idle instances are dropped.
+    /// Drops its idle instances, because it will not be called for now.
     pub fn retire(&self) {
         each!(&self.plugin, plugin => drop(plugin.retire()));
     }
 
-    /// Ends every call at once, without an answer, until it is let be called again.
+    /// Disables or re-enables this version. While it is disabled, every call fails immediately.
     pub fn call_off(&self, off: bool) {
         each!(&self.plugin, plugin => plugin.call_off(off));
     }

@@ -1,12 +1,12 @@
-//! `address-server`: the members are what an HTTP server says, in Nacos's `cluster.conf` format.
+//! `address-server`: fetches the member list from an HTTP server, in Nacos's `cluster.conf` format.
 
 use muster_sdk::member_lookup::*;
 use muster_sdk::nacos;
 
-/// Asks the address server again and again.
+/// Member lookup that polls an address server.
 pub struct AddressServer;
 
-/// Source: Nacos `AddressServerMemberLookup`, its defaults for domain, port and path.
+/// Source: the default domain, port and path of Nacos `AddressServerMemberLookup`.
 const DEFAULT_URL: &str = "http://jmenv.tbsite.net:8080/nacos/serverlist";
 
 impl MemberLookup for AddressServer {
@@ -14,15 +14,15 @@ impl MemberLookup for AddressServer {
         Descriptor::new(
             "address-server",
             env!("CARGO_PKG_VERSION"),
-            "members from a URL that answers in Nacos's cluster.conf format",
+            "fetches members from a URL, in Nacos's cluster.conf format",
         )
-        .setting(Setting::text("url", "where the list is, http:// or https://").default(DEFAULT_URL))
+        .setting(Setting::text("url", "URL of the member list, http:// or https://").default(DEFAULT_URL))
         .setting(
-            Setting::integer("interval", 1_000, 3_600_000, "milliseconds between two questions")
+            Setting::integer("interval", 1_000, 3_600_000, "polling interval in milliseconds")
                 .default("5000"),
         )
         .setting(
-            Setting::integer("timeout", 100, 9_000, "milliseconds to wait for an answer").default("3000"),
+            Setting::integer("timeout", 100, 9_000, "request timeout in milliseconds").default("3000"),
         )
     }
 
@@ -39,7 +39,7 @@ impl MemberLookup for AddressServer {
     ) -> Result<Answer, Fault> {
         let next = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
         let timeout = settings.millis("timeout")?.unwrap_or(Duration::from_secs(3));
-        let path = path_of(settings.text("url")).ok_or_else(|| Problem::new("url", "is no http URL"))?;
+        let path = path_of(settings.text("url")).ok_or_else(|| Problem::new("url", "is not an HTTP URL"))?;
         let request = Request::get(path).header("accept", "text/plain").timeout(timeout);
         let body = list_of(sources.fetch("url", &request))?;
         let stamp = nacos::stamp(&body);
@@ -50,15 +50,15 @@ impl MemberLookup for AddressServer {
         let members =
             nacos::members(&text).map_err(|bad| Fault::internal(format!("address server: {bad}")))?;
         if members.is_empty() && cookie.is_some() {
-            // Nacos ignores a list of nobody too (`ServerMemberManager.memberChange`).
-            log::warn("the address server names nobody; the last list stays");
+            // Nacos also ignores an empty list (`ServerMemberManager.memberChange`).
+            log::warn("address server returned an empty list; keeping the previous members");
             return Ok(Answer::same(next));
         }
         Ok(Answer::members(members, stamp, next))
     }
 }
 
-/// The body of a good answer.
+/// Returns the body of a complete 200 response.
 fn list_of(answer: Result<Response, FetchError>) -> Result<Vec<u8>, Fault> {
     let fault = |reason: String| Fault::Internal(format!("address server: {reason}"));
     let response = answer.map_err(|error| fault(error.reason()))?;
@@ -69,7 +69,7 @@ fn list_of(answer: Result<Response, FetchError>) -> Result<Vec<u8>, Fault> {
     }
 }
 
-/// The path and query of an http URL; none when it is not one.
+/// Returns the path and query of an HTTP(S) URL, or `None` if the URL is invalid.
 fn path_of(url: &str) -> Option<String> {
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
     let rest = rest.split('#').next().unwrap_or_default();

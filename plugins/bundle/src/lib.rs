@@ -1,21 +1,21 @@
 //! The bundled plugins, compiled to components when this crate is built.
 
-/// A plugin that comes with the node.
+/// A plugin that ships with the node.
 #[derive(Clone, Copy, Debug)]
 pub struct Bundled {
-    /// The word that selects it, such as `TCP`.
+    /// Name that selects the plugin, such as `TCP`.
     pub name: &'static str,
-    /// Its WIT world: `health-check`, `member-lookup` or `push-filter`.
+    /// Plugin kind: `health-check`, `member-lookup` or `push-filter`.
     pub kind: &'static str,
-    /// The component.
+    /// The compiled component.
     pub wasm: &'static [u8],
-    /// Its `plugin.toml`: what it may reach and use.
+    /// Content of `plugin.toml`, with the plugin's grants and limits.
     pub manifest: &'static str,
 }
 
 static PLUGINS: &[Bundled] = include!(concat!(env!("OUT_DIR"), "/bundled.rs"));
 
-/// All of them, in the order of their folders' names.
+/// Returns all bundled plugins, sorted by directory name.
 pub fn plugins() -> &'static [Bundled] {
     PLUGINS
 }

@@ -1,10 +1,10 @@
-//! The bindings in `sdk/src/bindings` are what wit-bindgen makes of `wit/`. They are kept, so that a plugin's author needs
-//! neither the generator nor a registry to build the SDK.
+//! Checks that `sdk/src/bindings` matches what wit-bindgen generates from `wit/`. The bindings are committed
+//! so that plugin authors need neither the generator nor a package registry to build the SDK.
 //!
-//! After a change to `wit/` or another version of wit-bindgen:
+//! After changing `wit/` or updating wit-bindgen, run:
 //! `cargo test -p muster-plugins-bundle --test bindings -- --ignored`.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![allow(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ fn made(module: &str) -> String {
 fn the_kept_bindings_are_those_of_the_interfaces() {
     for module in MODULES {
         let text = fs::read_to_string(kept(module)).unwrap();
-        assert!(text == made(module), "{} is out of date: see the head of this file", kept(module).display());
+        assert!(text == made(module), "{} is out of date: see the comment at the top of this file", kept(module).display());
     }
 }
 

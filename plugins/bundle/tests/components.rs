@@ -1,15 +1,15 @@
-//! Every bundled component is what its manifest says: the exports of its world, and no import that the world does
-//! not have but WASI's inert ones.
+//! Checks that every bundled component has the exports of its world, and imports nothing outside it except
+//! inert WASI interfaces.
 
-#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "helpers of a test")]
+#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "test helpers")]
 
 use muster_plugins_bundle::{Bundled, plugins};
 use std::collections::BTreeSet;
 use std::path::Path;
 use wit_parser::{Resolve, WorldId, WorldKey};
 
-/// Of WASI, only what the standard library links without being asked, plus chance for RSA padding. No sockets, no
-/// files, no HTTP.
+/// The WASI interfaces that the standard library always links, plus randomness for RSA padding. None gives
+/// access to sockets, files or HTTP.
 const INERT: [&str; 6] = [
     "wasi:cli/",
     "wasi:io/",
@@ -19,7 +19,7 @@ const INERT: [&str; 6] = [
     "muster:plugin/types@0.1.4",
 ];
 
-/// Each is compiled at a cold start; past this size that would be noticed.
+/// Every component is compiled on a cold start; a larger one would delay it noticeably.
 const MAX_BYTES: usize = 400 << 10;
 
 fn names(resolve: &Resolve, world: WorldId) -> (BTreeSet<String>, BTreeSet<String>) {
@@ -28,7 +28,7 @@ fn names(resolve: &Resolve, world: WorldId) -> (BTreeSet<String>, BTreeSet<Strin
     (of(world.imports.keys().collect()), of(world.exports.keys().collect()))
 }
 
-/// The world that `wit/since_v0.1.4` has under this name.
+/// Returns the imports and exports of a world in `wit/since_v0.1.4`.
 fn contract(kind: &str) -> (BTreeSet<String>, BTreeSet<String>) {
     let mut resolve = Resolve::default();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.4");
@@ -40,7 +40,7 @@ fn contract(kind: &str) -> (BTreeSet<String>, BTreeSet<String>) {
 fn component(plugin: &Bundled) -> (BTreeSet<String>, BTreeSet<String>) {
     let decoded = wit_component::decode(plugin.wasm).unwrap();
     let wit_component::DecodedWasm::Component(resolve, world) = decoded else {
-        panic!("{} is no component", plugin.name)
+        panic!("{} is not a component", plugin.name)
     };
     names(&resolve, world)
 }

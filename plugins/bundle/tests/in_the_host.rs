@@ -1,9 +1,9 @@
-//! Every bundled component in the real host, under its own manifest, against small servers on loopback.
+//! Runs every bundled component in the real host, with its own manifest, against small loopback servers.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of a test")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 #[path = "../../mysql-check/src/tests/server.rs"]
-#[allow(dead_code, reason = "written for more conversations than this one")]
+#[allow(dead_code, reason = "shared with the MySQL unit tests")]
 mod server;
 
 use bytes::Bytes;
@@ -34,7 +34,7 @@ fn settings(pairs: &[(&str, &str)]) -> Arc<Settings> {
     Arc::new(pairs.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect())
 }
 
-/// A server that takes one connection.
+/// Starts a server that accepts one connection.
 fn serve<T: Send + 'static>(
     talk: impl FnOnce(&mut TcpStream) -> T + Send + 'static,
 ) -> (SocketAddr, JoinHandle<T>) {
@@ -48,7 +48,7 @@ fn serve<T: Send + 'static>(
     (address, thread)
 }
 
-/// What arrives in one go.
+/// Returns the bytes of a single read.
 fn hear(stream: &mut TcpStream) -> Vec<u8> {
     let mut bytes = vec![0; 16 << 10];
     let length = stream.read(&mut bytes).unwrap();
@@ -76,7 +76,7 @@ async fn check(host: &PluginHost, name: &str, reach: SocketAddr, pairs: &[(&str,
         .unwrap()
 }
 
-/// An address where nobody listens.
+/// Returns an address with no listener.
 fn nobody() -> SocketAddr {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap()
 }
@@ -111,7 +111,8 @@ async fn http_n288_n290_n294() {
     assert_eq!(check(&host, "HTTP", nobody(), &[]).await.code, "http.refused");
 }
 
-/// The longest way in: a full `caching_sha2_password` login under the server's key, then the question.
+/// Serves the longest handshake, full `caching_sha2_password` authentication with the server's RSA key, and
+/// then the query.
 fn mysql(stream: &mut TcpStream, read_only: &str) -> Vec<u8> {
     use server::*;
     let mut turn = |say: &[u8]| {
@@ -149,7 +150,7 @@ async fn mysql_n295_n296() {
         assert_eq!(verdict.facts[0], ("role".to_owned(), role.to_owned()));
         servers.push(server);
     }
-    // the connection to the primary was left to the next check, which never comes
+    // The connection to the primary is still pooled; dropping the host closes it.
     drop(host);
     for server in servers {
         assert_eq!(server.join().unwrap(), server::QUIT);
@@ -249,7 +250,7 @@ impl Candidates for Two {
     }
 }
 
-/// What the filter makes of the two, for a subscriber at this address with this label.
+/// Runs a filter on the two candidates, for a subscriber with this address and label.
 async fn select(
     host: &PluginHost,
     filter: &str,
@@ -324,7 +325,7 @@ async fn subset() {
     for n in 0..100 {
         match select(&host, "subset", &format!("10.1.0.{n}"), ("", ""), &[("size", "1")]).await {
             Selection::Only(one) => load[one[0] as usize] += one.len(),
-            Selection::All => panic!("one of two was asked for"),
+            Selection::All => panic!("expected one of the two instances"),
         }
     }
     assert!(load[0] + load[1] == 100 && load[0] > 25 && load[1] > 25, "{load:?}");

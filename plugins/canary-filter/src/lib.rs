@@ -1,11 +1,12 @@
-//! `canary`: a share of the subscribers gets the instances of a new version, all others the rest.
+//! `canary`: sends canary instances to a percentage of subscribers, and the remaining instances to the
+//! others.
 
 use muster_sdk::push_filter::*;
 
-/// Keeps the canaries, or all but them.
+/// Push filter that selects either the canaries or all other instances.
 pub struct Canary;
 
-/// Values of the subscriber's label that settle it.
+/// Subscriber label values that override the percentage.
 const ALWAYS: &str = "always";
 const NEVER: &str = "never";
 
@@ -14,23 +15,23 @@ impl PushFilter for Canary {
         Descriptor::new(
             "canary",
             env!("CARGO_PKG_VERSION"),
-            "the canaries for a share of the subscribers, the rest for all others",
+            "sends canary instances to a percentage of subscribers, and the rest to the others",
         )
         .setting(Setting::text("key", "metadata key that marks a canary").default("canary"))
-        .setting(Setting::text("value", "its value for canaries").default("true"))
+        .setting(Setting::text("value", "metadata value that marks a canary").default("true"))
         .setting(
-            Setting::integer("percent", 0, 100, "share of the subscribers that gets canaries").default("5"),
+            Setting::integer("percent", 0, 100, "percentage of subscribers that get the canaries").default("5"),
         )
         .setting(
             Setting::choice(
                 "by",
                 &["address", "app"],
-                "what the share is taken of: addresses or applications",
+                "whether subscribers are split by address or by application",
             )
             .default("address"),
         )
         .setting(
-            Setting::text("label", "label of a subscriber that is `always` or `never` among them")
+            Setting::text("label", "subscriber label whose value `always` or `never` overrides the percentage")
                 .default("canary"),
         )
     }
@@ -57,7 +58,7 @@ impl PushFilter for Canary {
             true => (part(true), part(false)),
             false => (part(false), part(true)),
         };
-        // neither the canaries nor the others may be the reason that somebody sees nothing that serves
+        // Fall back to the other group rather than leave a subscriber without a serving instance.
         Ok(match (wanted.serving, other.serving) {
             (true, _) => Selection::Only(wanted.indices),
             (false, true) => Selection::Only(other.indices),
@@ -66,8 +67,8 @@ impl PushFilter for Canary {
     }
 }
 
-/// Whether the subscriber is one of the share. Asks for its address or application only where that matters, so that
-/// as many as possible are alike.
+/// Returns whether the subscriber gets the canaries. Reads its address or application only if needed, so that
+/// more subscribers share a cached selection.
 fn gets_canaries(service: &Service, who: &impl Subscriber, settings: &Settings) -> Result<bool, Fault> {
     match who.label(settings.get("label").unwrap_or("canary")).as_deref() {
         Some(ALWAYS) => return Ok(true),
@@ -82,10 +83,10 @@ fn gets_canaries(service: &Service, who: &impl Subscriber, settings: &Settings) 
     Ok(spread(&[&service.namespace, &service.group, &service.name, &name]) % 10_000 < percent * 100)
 }
 
-/// Some of the instances.
+/// The canaries, or all other instances.
 struct Part {
     indices: Vec<u32>,
-    /// whether one of them is healthy and takes traffic
+    /// Whether at least one instance is healthy and enabled.
     serving: bool,
 }
 
@@ -128,7 +129,7 @@ mod tests {
             let who = FakeSubscriber::with(&[]).at(&format!("10.1.{}.{}", n / 250, n % 250));
             let chosen = select(&who, rows(), &[("percent", "20")]).unwrap();
             assert!(chosen == [1] || chosen == [0, 2, 3], "{chosen:?}");
-            assert_eq!(select(&who, rows(), &[("percent", "20")]).unwrap(), chosen, "the same each time");
+            assert_eq!(select(&who, rows(), &[("percent", "20")]).unwrap(), chosen, "the selection is stable");
             share += u32::from(chosen == [1]);
         }
         assert!((160..240).contains(&share), "{share} of 1000");
@@ -151,7 +152,7 @@ mod tests {
         assert_eq!(always.asked(), ["label canary"]);
         let none = labelled("perhaps");
         assert_eq!(select(&none, rows(), &[("percent", "0")]), Some(vec![0, 2, 3]));
-        assert_eq!(none.asked(), ["label canary"], "the address does not matter to a share of none");
+        assert_eq!(none.asked(), ["label canary"], "the address is not read at 0 percent");
         let by_app = labelled("perhaps");
         select(&by_app, rows(), &[("by", "app")]);
         assert_eq!(by_app.asked(), ["label canary", "app"]);
@@ -161,14 +162,14 @@ mod tests {
     fn nobody_is_left_without_an_instance_that_serves() {
         let mut sick = rows();
         sick[1] = sick[1].clone().unhealthy();
-        assert_eq!(select(&labelled("always"), sick.clone(), &[]), Some(vec![0, 2, 3]), "the canary is sick");
+        assert_eq!(select(&labelled("always"), sick.clone(), &[]), Some(vec![0, 2, 3]), "the canary is unhealthy");
         for row in [0, 2, 3] {
             sick[row] = sick[row].clone().disabled();
         }
-        assert_eq!(select(&labelled("never"), sick.clone(), &[]), None, "all are");
+        assert_eq!(select(&labelled("never"), sick.clone(), &[]), None, "no instance is serving");
         let canaries = vec![rows()[1].clone(), rows()[0].clone().unhealthy()];
-        assert_eq!(select(&labelled("never"), canaries, &[]), Some(vec![0]), "the others are sick");
-        assert_eq!(select(&labelled("always"), vec![rows()[0].clone()], &[]), None, "there is none");
+        assert_eq!(select(&labelled("never"), canaries, &[]), Some(vec![0]), "the others are unhealthy");
+        assert_eq!(select(&labelled("always"), vec![rows()[0].clone()], &[]), None, "there is no canary");
     }
 
     #[test]

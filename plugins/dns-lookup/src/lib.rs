@@ -1,10 +1,10 @@
-//! `dns`: the members are what a name in DNS stands for: its SRV records, or its addresses. Made for headless services
-//! of Kubernetes, and for whoever keeps names anyway.
+//! `dns`: discovers members from the SRV or address records of a DNS name, such as a Kubernetes headless
+//! service.
 
 use muster_sdk::member_lookup::*;
 use muster_sdk::nacos;
 
-/// Looks a name up again and again.
+/// Member lookup that polls DNS.
 pub struct Dns;
 
 impl MemberLookup for Dns {
@@ -12,28 +12,28 @@ impl MemberLookup for Dns {
         Descriptor::new(
             "dns",
             env!("CARGO_PKG_VERSION"),
-            "members from SRV or address records of a name in DNS",
+            "discovers members from the SRV or address records of a DNS name",
         )
-        .setting(Setting::text("name", "a full name, such as muster.default.svc.cluster.local").required())
+        .setting(Setting::text("name", "fully qualified name, such as muster.default.svc.cluster.local").required())
         .setting(
-            Setting::choice("records", &["srv", "address"], "which records name the members").default("srv"),
+            Setting::choice("records", &["srv", "address"], "type of the records that list the members").default("srv"),
         )
         .setting(Setting::integer(
             "port",
             1,
             65_535,
-            "main port of the members; without it that of the record, or the node's own",
+            "main port of the members; defaults to the SRV record's port, or else this node's",
         ))
         .setting(
             Setting::choice(
                 "members",
                 &["addresses", "targets"],
-                "what members are called by: addresses, or the host names of SRV records",
+                "whether members are identified by address or by SRV target host name",
             )
             .default("addresses"),
         )
         .setting(
-            Setting::integer("interval", 1_000, 3_600_000, "milliseconds between two questions")
+            Setting::integer("interval", 1_000, 3_600_000, "polling interval in milliseconds")
                 .default("5000"),
         )
     }
@@ -42,7 +42,7 @@ impl MemberLookup for Dns {
         let mut problems = Vec::new();
         if !is_name(settings.text("name")) {
             problems
-                .push(Problem::new("name", "must be a full name, such as muster.default.svc.cluster.local"));
+                .push(Problem::new("name", "must be a fully qualified name, such as muster.default.svc.cluster.local"));
         }
         if settings.text("records") == "address" && settings.text("members") == "targets" {
             problems.push(Problem::new("members", "address records have no targets"));
@@ -80,7 +80,8 @@ fn of_addresses(found: Vec<String>, port: Option<u16>) -> Vec<Member> {
     found.into_iter().map(|address| Member::new(address, port)).collect()
 }
 
-/// One target may have several addresses (of both families, say), but is one member: the first counts.
+/// Returns one member per target. If a target has several addresses (IPv4 and IPv6, for example), the first
+/// is used.
 fn of_services(found: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for service in found {
@@ -93,16 +94,16 @@ fn of_services(found: Vec<Service>, port: Option<u16>, by_target: bool) -> Vec<M
 
 fn reason(error: NameError) -> String {
     match error {
-        NameError::Missing => "there are no such records".to_owned(),
+        NameError::Missing => "no records found".to_owned(),
         NameError::Denied => "the node does not grant it".to_owned(),
-        NameError::TimedOut => "no name server answered in time".to_owned(),
+        NameError::TimedOut => "DNS query timed out".to_owned(),
         NameError::TooMany => "too many records".to_owned(),
-        NameError::BadName => "is no name".to_owned(),
+        NameError::BadName => "invalid DNS name".to_owned(),
         NameError::Other(text) => text,
     }
 }
 
-/// Whether a text is a full name; the dot at its end may be missing.
+/// Returns whether `text` is a valid DNS name. The trailing dot is optional.
 fn is_name(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
@@ -163,7 +164,7 @@ mod tests {
     fn what_cannot_be_looked_up_is_a_fault_so_the_last_list_stays() {
         let away = FakeSources::new().serves("name", Err(NameError::TimedOut));
         let fault = find(&[], Some(b"x"), &away).unwrap_err();
-        assert_eq!(fault, Fault::Internal("muster.example: no name server answered in time".to_owned()));
+        assert_eq!(fault, Fault::Internal("muster.example: DNS query timed out".to_owned()));
         assert!(
             matches!(find(&[], None, &FakeSources::new()), Err(Fault::Internal(text)) if text.contains("grant"))
         );

@@ -1,9 +1,10 @@
-//! `file`: the members are in a file of the node's configuration folder, Nacos's `cluster.conf`.
+//! `file`: reads the member list from a file in the node's configuration directory, in Nacos's `cluster.conf`
+//! format.
 
 use muster_sdk::member_lookup::*;
 use muster_sdk::nacos;
 
-/// Reads the file again and again; a change counts at the next look.
+/// Member lookup that polls a file.
 pub struct File;
 
 impl MemberLookup for File {
@@ -11,14 +12,14 @@ impl MemberLookup for File {
         Descriptor::new(
             "file",
             env!("CARGO_PKG_VERSION"),
-            "members from a file in Nacos's cluster.conf format",
+            "reads members from a file in Nacos's cluster.conf format",
         )
         .setting(
-            Setting::text("file", "name of the file; another than the default must be granted too")
+            Setting::text("file", "file name; a name other than the default must also be granted")
                 .default("cluster.conf"),
         )
         .setting(
-            Setting::integer("interval", 1_000, 3_600_000, "milliseconds between two looks at the file")
+            Setting::integer("interval", 1_000, 3_600_000, "polling interval in milliseconds")
                 .default("1000"),
         )
     }
@@ -43,9 +44,9 @@ impl MemberLookup for File {
         let text = nacos::text(&content.bytes);
         let members = nacos::members(&text).map_err(|bad| Fault::internal(format!("{name}: {bad}")))?;
         if members.is_empty() && cookie.is_some() {
-            // An editor may have emptied it a moment ago. Nacos ignores such a list too
+            // An editor may have just truncated the file. Nacos also ignores an empty list
             // (`ServerMemberManager.memberChange`).
-            log::warn("the member file names nobody; the last list stays");
+            log::warn("member file is empty; keeping the previous members");
             return Ok(Answer::same(next));
         }
         Ok(Answer::members(members, content.stamp, next))
@@ -54,7 +55,7 @@ impl MemberLookup for File {
 
 fn unreadable(name: &str, error: FileError) -> Fault {
     let reason = match error {
-        FileError::Missing => "there is no such file",
+        FileError::Missing => "file not found",
         FileError::Denied => "the node does not grant it",
         FileError::TooLarge => "larger than 1 MiB",
         FileError::Unreadable => "cannot be read",
@@ -100,7 +101,7 @@ mod tests {
     #[test]
     fn what_cannot_be_read_is_a_fault_so_the_last_list_stays() {
         let gone = find(Some("s1"), &FakeSources::new()).unwrap_err();
-        assert_eq!(gone, Fault::Internal("cluster.conf: there is no such file".to_owned()));
+        assert_eq!(gone, Fault::Internal("cluster.conf: file not found".to_owned()));
         let denied = FakeSources::new().broken_file("cluster.conf", FileError::Denied);
         assert!(matches!(find(None, &denied), Err(Fault::Internal(text)) if text.contains("grant")));
         let half = find(Some("s1"), &conf("10.0.0.1\n10.0.0.2:88x", "s2")).unwrap_err();

@@ -1,12 +1,12 @@
-//! `GRPC`: an instance is healthy when it says so by gRPC's own health protocol (`grpc.health.v1.Health/Check`).
+//! `GRPC`: checks an instance with the gRPC health checking protocol (`grpc.health.v1.Health/Check`).
 //!
-//! One call over HTTP/2, written by hand: a connection is good for one question, so that there is nothing to keep in step. Numbers
-//! of frames are those of RFC 9113, of header fields those of RFC 7541.
+//! The HTTP/2 client is written by hand. Each connection carries one call, so there is no connection state to
+//! track. Frame types are from RFC 9113, header field indices from RFC 7541.
 
 use muster_sdk::health_check::*;
 use std::io::{self, BufReader, Read, Write};
 
-/// Asks once.
+/// Health check that makes one `Check` call.
 pub struct Grpc;
 
 impl HealthCheck for Grpc {
@@ -14,10 +14,10 @@ impl HealthCheck for Grpc {
         Descriptor::new(
             "GRPC",
             env!("CARGO_PKG_VERSION"),
-            "the server says that it serves, by gRPC's health protocol",
+            "the server reports SERVING through the gRPC health checking protocol",
         )
         .setting(
-            Setting::text("service", "which of its services is meant; empty for the server as a whole")
+            Setting::text("service", "name of the service to check; empty for the whole server")
                 .default(""),
         )
         .with_tls()
@@ -25,7 +25,7 @@ impl HealthCheck for Grpc {
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         let is_long = settings.text("service").len() > LONGEST;
-        let is_long = is_long.then(|| Problem::new("service", "must have at most 256 bytes"));
+        let is_long = is_long.then(|| Problem::new("service", "must be at most 256 bytes long"));
         is_long.into_iter().chain(Tls::of(settings).err()).collect()
     }
 
@@ -39,7 +39,7 @@ impl HealthCheck for Grpc {
             match connection.secure(tls)? {
                 Ok(Some(_)) => {}
                 Ok(None) => {
-                    return Ok(Verdict::failed("grpc.no-http2", "it does not agree to h2 (ALPN) over TLS"));
+                    return Ok(Verdict::failed("grpc.no-http2", "the server did not negotiate h2 (ALPN) over TLS"));
                 }
                 Err(error) => return Ok(error.verdict("grpc")),
             }
@@ -51,14 +51,14 @@ impl HealthCheck for Grpc {
         };
         Ok(match ask(&mut connection, &request(scheme, &authority, settings.text("service"))) {
             Ok(Answer::Status(1)) => Verdict::passed(),
-            Ok(Answer::Status(2)) => Verdict::failed("grpc.not-serving", "it says that it does not serve"),
+            Ok(Answer::Status(2)) => Verdict::failed("grpc.not-serving", "the server reports NOT_SERVING"),
             Ok(Answer::Status(3)) => {
-                Verdict::failed("grpc.unknown-service", "it has no service of that name")
+                Verdict::failed("grpc.unknown-service", "the server has no service with that name")
             }
-            Ok(Answer::Status(_)) => Verdict::failed("grpc.unknown", "it does not know whether it serves"),
+            Ok(Answer::Status(_)) => Verdict::failed("grpc.unknown", "the server reports an unknown serving status"),
             Ok(Answer::None) => Verdict::failed(
                 "grpc.no-status",
-                "it ended the call without a status: does it serve grpc.health.v1.Health?",
+                "the call ended without a status; does the server implement grpc.health.v1.Health?",
             ),
             Ok(Answer::Other(what)) => Verdict::failed("grpc.bad-response", what),
             Err(error) => DialError::from(error).verdict("grpc"),
@@ -66,11 +66,12 @@ impl HealthCheck for Grpc {
     }
 }
 
-/// Bytes of the longest name of a service, and of a frame: nobody was told that we take longer ones.
+/// Maximum length of a service name. The frame limit below is the HTTP/2 default; no larger one is
+/// advertised.
 const LONGEST: usize = 256;
 const FRAME: usize = 16 << 10;
-/// Frames that are read at most, and bytes that are read at a time: as many as a whole answer has, since each read is a call of the
-/// host.
+/// Maximum number of frames to read. The buffer below fits a whole response, because each read is a host
+/// call.
 const FRAMES: usize = 64;
 const CHUNK: usize = 1 << 10;
 
@@ -80,22 +81,22 @@ const RESET: u8 = 3;
 const SETTINGS: u8 = 4;
 const PING: u8 = 6;
 const GOAWAY: u8 = 7;
-/// Of DATA and HEADERS: the stream ends; of SETTINGS and PING: this is the answer.
+/// `END_STREAM` on DATA and HEADERS frames; `ACK` on SETTINGS and PING frames.
 const END: u8 = 1;
 const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
 
-/// `:scheme`, as everybody's table of fields has it.
+/// `:scheme` entries of the HPACK static table.
 const HTTP: u8 = 0x86;
 const HTTPS: u8 = 0x87;
 
-/// What a server says.
+/// Result of a `Check` call.
 enum Answer {
-    /// a `ServingStatus`
+    /// A `ServingStatus`.
     Status(u64),
-    /// an error of gRPC instead
+    /// The call ended with a gRPC error.
     None,
-    /// that is no gRPC
+    /// The response is not valid gRPC.
     Other(&'static str),
 }
 
@@ -104,7 +105,7 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
     [&[a, b, c, kind, flags, 0, 0, 0, stream], payload].concat()
 }
 
-/// A number whose first 7 bits stand in a byte of their own, with more behind them where they do not suffice.
+/// Appends an HPACK string literal: the length as an integer with a 7-bit prefix, then the bytes.
 fn text(out: &mut Vec<u8>, text: &str) {
     match text.len().checked_sub(127) {
         None => out.extend(u8::try_from(text.len())),
@@ -124,9 +125,9 @@ fn varint(out: &mut Vec<u8>, mut number: usize) {
     out.extend(u8::try_from(number));
 }
 
-/// The whole call, as it is sent.
+/// Encodes the connection preface and the complete request.
 fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
-    // :method POST is in that table, too; of :path, :authority and content-type the names are.
+    // The static table has `:method: POST`, and the names `:path`, `:authority` and `content-type`.
     let mut fields = vec![0x83, scheme, 0x04];
     text(&mut fields, "/grpc.health.v1.Health/Check");
     fields.push(0x01);
@@ -136,7 +137,7 @@ fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
     fields.push(0x00);
     text(&mut fields, "te");
     text(&mut fields, "trailers");
-    // `string service = 1`, left out where it is empty
+    // `string service = 1`, omitted if empty.
     let mut asked = Vec::new();
     if !service.is_empty() {
         asked.push(0x0a);
@@ -157,7 +158,8 @@ fn request(scheme: u8, authority: &str, service: &str) -> Vec<u8> {
 fn ask(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Answer> {
     connection.write_all(request)?;
     let mut connection = BufReader::with_capacity(CHUNK, connection);
-    // `owed`: acknowledgements, for which nobody waits who has answered already
+    // Acknowledgements are sent only before a blocking read: a server that has already responded does not
+    // need them.
     let (mut message, mut owed) = (Vec::new(), Vec::new());
     for _ in 0..FRAMES {
         if connection.buffer().is_empty() && !owed.is_empty() {
@@ -169,7 +171,7 @@ fn ask(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Answe
         let [a, b, c, kind, flags, ..] = head;
         let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
         if length > FRAME {
-            return Ok(Answer::Other("it does not speak HTTP/2"));
+            return Ok(Answer::Other("the server does not use HTTP/2"));
         }
         let mut payload = vec![0; length];
         connection.read_exact(&mut payload)?;
@@ -187,7 +189,7 @@ fn ask(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Answe
             return Ok(Answer::None);
         }
     }
-    Ok(Answer::Other("it says much and no status"))
+    Ok(Answer::Other("too many frames without a status"))
 }
 
 fn unpadded(payload: &[u8], flags: u8) -> &[u8] {
@@ -199,18 +201,18 @@ fn unpadded(payload: &[u8], flags: u8) -> &[u8] {
     }
 }
 
-/// The status in a message of gRPC; none while it is not there as a whole.
+/// Parses the status from a gRPC message. Returns `None` if the message is incomplete.
 fn status(message: &[u8]) -> Option<Answer> {
     let (&[compressed, a, b, c, d], rest) = message.split_first_chunk::<5>()?;
     let length = usize::try_from(u32::from_be_bytes([a, b, c, d])).ok()?;
     if compressed != 0 || length > FRAME {
-        return Some(Answer::Other("its answer is compressed, or no status"));
+        return Some(Answer::Other("the response is compressed or too large"));
     }
-    // `ServingStatus status = 1`, left out where it is 0
+    // `ServingStatus status = 1`, omitted if 0.
     Some(match rest.get(..length)? {
         [] => Answer::Status(0),
         [0x08, status, ..] => Answer::Status((*status).into()),
-        _ => Answer::Other("its answer is no status"),
+        _ => Answer::Other("the response is not a serving status"),
     })
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 use muster_sdk::fake::{FakeNet, Script};
 
-/// What a server sends before it answers.
+/// Returns the frames that a server sends before its response.
 fn greeting() -> Vec<u8> {
     [
         frame(SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 100]),
@@ -11,7 +11,7 @@ fn greeting() -> Vec<u8> {
     .concat()
 }
 
-/// An answer with this message, and with trailers behind it.
+/// Returns a response with `message`, followed by trailers.
 fn answer(message: &[u8]) -> Vec<u8> {
     let length = u8::try_from(message.len()).unwrap();
     let data = [&[0, 0, 0, 0, length], message].concat();

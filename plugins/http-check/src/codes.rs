@@ -1,8 +1,8 @@
-//! Sets of HTTP status codes as operators write them.
+//! Parses sets of HTTP status codes.
 
 use std::ops::RangeInclusive;
 
-/// Status codes: `200`, `200,204`, `200-299`, `2xx`, and lists of those.
+/// A set of status codes: `200`, `200-299`, `2xx`, or a comma-separated list of these.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Codes(Vec<RangeInclusive<u16>>);
 

@@ -1,28 +1,29 @@
-//! `HTTP`: an instance is healthy when a GET of its path is answered as expected.
+//! `HTTP`: an instance is healthy if a GET request returns an expected status.
 
 mod codes;
 
 use codes::Codes;
 use muster_sdk::health_check::*;
 
-/// One GET, no redirect. Source of the outcomes: Nacos `HttpHealthCheckProcessor`.
+/// Health check that sends one GET request and follows no redirects. Source of the outcomes: Nacos
+/// `HttpHealthCheckProcessor`.
 pub struct Http;
 
 impl HealthCheck for Http {
     fn describe() -> Descriptor {
-        Descriptor::new("HTTP", env!("CARGO_PKG_VERSION"), "a GET of the path is answered as expected")
-            .setting(Setting::text("path", "what to get").default(""))
-            .setting(Setting::text("headers", "name:value pairs with | between them").default(""))
-            .setting(Setting::secret("token", "a secret, sent where headers have ${secret.token}"))
+        Descriptor::new("HTTP", env!("CARGO_PKG_VERSION"), "a GET request returns an expected status")
+            .setting(Setting::text("path", "request path").default(""))
+            .setting(Setting::text("headers", "request headers as name:value pairs, separated by |").default(""))
+            .setting(Setting::secret("token", "secret that replaces ${secret.token} in the headers"))
             .setting(
-                Setting::text("expectedResponseCode", "with rule `expected`: codes such as 200,204 or 2xx")
+                Setting::text("expectedResponseCode", "healthy status codes for rule `expected`, such as 200,204 or 2xx")
                     .default("200"),
             )
             .setting(
                 Setting::choice(
                     "rule",
                     &["nacos", "expected"],
-                    "`nacos` takes 200 only, as Nacos does whatever the expected code says",
+                    "`nacos` accepts only 200, as Nacos does; `expected` uses expectedResponseCode",
                 )
                 .default("nacos"),
             )
@@ -34,7 +35,7 @@ impl HealthCheck for Http {
         problems.extend(Rule::of(settings).err());
         problems.extend(Tls::of(settings).err());
         if settings.text("headers").contains(TOKEN) && settings.get("token").is_none_or(str::is_empty) {
-            problems.push(Problem::new("token", "is missing, and headers refer to it"));
+            problems.push(Problem::new("token", "is required because the headers refer to it"));
         }
         problems
     }
@@ -42,7 +43,7 @@ impl HealthCheck for Http {
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
         let (rule, tls) = (Rule::of(settings)?, Tls::of(settings)?);
         if let Some(Problem { key, message }) = unusable(settings) {
-            // stored before it was refused: it says nothing of the instance
+            // These settings were stored before validation rejected them, so the instance is not at fault.
             return Ok(Verdict::inconclusive("http.settings", format!("the setting {key} {message}")));
         }
         let request = request(settings);
@@ -57,10 +58,10 @@ impl HealthCheck for Http {
     }
 }
 
-/// Bytes that a path has to stay below: with a slash before it, what the host takes.
+/// Exclusive limit of the path length in bytes. With a leading slash added, this is the host's maximum.
 const TOO_LONG: usize = 8 << 10;
 
-/// Why there is no request that could be sent to the instance; none when there is one.
+/// Returns the problem that prevents building a valid request, if any.
 fn unusable(settings: &Settings) -> Option<Problem> {
     let path = unusable_path(settings.text("path")).map(|why| Problem::new("path", why));
     path.or_else(|| {
@@ -73,15 +74,15 @@ fn unusable(settings: &Settings) -> Option<Problem> {
 
 fn unusable_path(path: &str) -> Option<&'static str> {
     let odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '"' | '`' | '<' | '>' | '\\');
-    // Nacos asks whomever such a path names
+    // Nacos would send the request to the host in such a path.
     let names_a_host =
         path.starts_with("//") || path.split(['/', '?', '#']).next().is_some_and(|first| first.contains(':'));
     if names_a_host {
-        Some("must be a path such as /health: it is the instance that is asked, no other host")
+        Some("must be a path such as /health, without a scheme or host")
     } else if path.contains(odd) {
-        Some("must have no spaces, control characters, quotes, <, > or \\; write a space as %20")
+        Some("must not contain spaces, control characters, quotes, <, > or \\; write a space as %20")
     } else {
-        (path.len() >= TOO_LONG).then_some("must have fewer than 8192 bytes")
+        (path.len() >= TOO_LONG).then_some("must be shorter than 8192 bytes")
     }
 }
 
@@ -94,7 +95,7 @@ fn in_a_value(byte: u8) -> bool {
     matches!(byte, b' '..=b'~' | b'\t')
 }
 
-/// What the host replaces with the secret.
+/// Placeholder that the host replaces with the secret.
 const TOKEN: &str = "${secret.token}";
 
 fn request(settings: &Settings) -> Request {
@@ -104,7 +105,7 @@ fn request(settings: &Settings) -> Request {
         .fold(Request::get(format!("{slash}{path}")), |request, (name, value)| request.header(name, value))
 }
 
-/// Pairs of Nacos's one string. A piece without exactly one colon is skipped.
+/// Parses Nacos's `name:value|name:value` format. Skips entries without exactly one colon.
 fn headers(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.split('|').filter_map(|piece| {
         let (name, value) = piece.split_once(':')?;
@@ -113,7 +114,7 @@ fn headers(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// Which answers are good.
+/// Decides which status codes are healthy.
 enum Rule {
     Nacos,
     Expected(Codes),

@@ -1,4 +1,4 @@
-//! Ways of logging in: what is answered to the server's challenge.
+//! Authentication methods: responses to the server's challenge.
 
 use crate::options::Options;
 use crate::rsa;
@@ -6,10 +6,10 @@ use crate::trouble::Trouble;
 use mysql_common::auth::plugins::caching_sha2_password::scramble_sha256;
 use mysql_common::auth::plugins::mysql_native_password::scramble_native;
 
-/// Bytes of a challenge.
+/// Length of a challenge in bytes.
 pub(crate) const NONCE: usize = 20;
 
-/// A way of logging in, as the server names it.
+/// A MySQL authentication plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Method {
     Native,
@@ -40,15 +40,16 @@ impl Method {
     }
 }
 
-/// One login in progress.
+/// State of one authentication exchange.
 pub(crate) struct Login<'a> {
     options: Options<'a>,
     encrypted: bool,
     method: Method,
     nonce: [u8; NONCE],
-    /// the server was asked for its key, which is what comes next
+    /// The public key was requested and is the next packet.
     awaits_key: bool,
-    /// one login needs one key; sealing is what costs most here, and a server could ask for it again and again
+    /// Limits a login to one key request. RSA is the most expensive step, and a server could demand it
+    /// repeatedly.
     had_key: bool,
 }
 
@@ -66,7 +67,7 @@ impl<'a> Login<'a> {
         &self.method
     }
 
-    /// The server would rather have another way.
+    /// Handles an authentication switch request and returns the response.
     pub(crate) fn switch(&mut self, method: Method, challenge: &[u8]) -> Result<Vec<u8>, Trouble> {
         if let Method::Other(name) = method {
             return Err(Trouble::UnknownAuth(name));
@@ -77,7 +78,8 @@ impl<'a> Login<'a> {
         self.first()
     }
 
-    /// The first answer. For a way that the check does not know it is a guess that the server may correct.
+    /// Returns the first response. For an unknown method it tries `mysql_native_password`; the server may
+    /// then switch.
     pub(crate) fn first(&mut self) -> Result<Vec<u8>, Trouble> {
         let password = self.options.password.as_bytes();
         if password.is_empty() && self.method != Method::Clear {
@@ -92,51 +94,51 @@ impl<'a> Login<'a> {
             }
             Method::Sha256 if self.encrypted => Ok(self.clear()),
             Method::Sha256 => self.ask_for_key(1),
-            // Whoever asks for it gets the password itself, so it must be proven who asks.
+            // This reveals the password, so the server's identity must be verified.
             Method::Clear if self.encrypted && self.options.verify => Ok(self.clear()),
             Method::Clear => {
-                Err(Trouble::TlsNeeded("a clear text login needs tls = required and tls-verify"))
+                Err(Trouble::TlsNeeded("cleartext authentication requires tls = required and tls-verify"))
             }
         }
     }
 
-    /// What is answered to more data within the login; none to only wait on.
+    /// Handles an `AuthMoreData` packet. Returns the response, or `None` if none is needed.
     pub(crate) fn more(&mut self, data: &[u8]) -> Result<Option<Vec<u8>>, Trouble> {
         const DONE: &[u8] = &[3];
         const IN_FULL: &[u8] = &[4];
         if std::mem::take(&mut self.awaits_key) {
             return rsa::seal(self.options.password.as_bytes(), &self.nonce, data)
                 .map(Some)
-                .ok_or(Trouble::Protocol("its public key cannot be used"));
+                .ok_or(Trouble::Protocol("the server's public key is unusable"));
         }
         match (&self.method, data) {
             (Method::CachingSha2, DONE) => Ok(None),
             (Method::CachingSha2, IN_FULL) if self.encrypted => Ok(Some(self.clear())),
             (Method::CachingSha2, IN_FULL) => self.ask_for_key(2).map(Some),
-            _ => Err(Trouble::Protocol("data within the login that has no meaning")),
+            _ => Err(Trouble::Protocol("unexpected data during authentication")),
         }
     }
 
     fn ask_for_key(&mut self, request: u8) -> Result<Vec<u8>, Trouble> {
         if !self.options.key_retrieval {
             return Err(Trouble::TlsNeeded(
-                "the password may not be sent without TLS or public-key-retrieval",
+                "sending the password requires TLS or public-key-retrieval",
             ));
         }
         if std::mem::replace(&mut self.had_key, true) {
-            return Err(Trouble::Protocol("it wants the password sealed a second time"));
+            return Err(Trouble::Protocol("the server requested the encrypted password twice"));
         }
         self.awaits_key = true;
         Ok(vec![request])
     }
 
-    /// The password and a zero.
+    /// Returns the NUL-terminated password.
     fn clear(&self) -> Vec<u8> {
         [self.options.password.as_bytes(), &[0]].concat()
     }
 }
 
-/// A challenge of 20 bytes, most often with a zero after it.
+/// Parses a 20-byte challenge, which is usually followed by a NUL.
 pub(crate) fn nonce(challenge: &[u8]) -> Option<[u8; NONCE]> {
     challenge.get(..NONCE)?.try_into().ok()
 }

@@ -1,4 +1,4 @@
-//! From what was seen to a verdict, by two sets of rules.
+//! Maps the result of a check to a verdict, in `master` or `nacos` mode.
 
 use crate::NACOS_STATEMENT;
 use crate::query::Rows;
@@ -6,8 +6,8 @@ use crate::trouble::{Trouble, struck};
 use crate::wire::line;
 use muster_sdk::health_check::*;
 
-/// The master check: a server that takes writes is healthy. What says nothing about the server - a wrong
-/// password, no free connection - changes nothing.
+/// Returns the verdict in `master` mode: a writable server is healthy. Errors that say nothing about its
+/// health, such as a wrong password or too many connections, are inconclusive.
 pub(crate) fn master(seen: Result<Rows, Trouble>, password: &str) -> Verdict {
     match seen {
         Ok(rows) => role(&rows, password),
@@ -26,7 +26,7 @@ fn role(rows: &Rows, password: &str) -> Verdict {
         variables.iter().filter(|(_, value)| is_on(value)).map(|(name, _)| &**name).collect();
     let verdict = match (variables.is_empty(), read_only.is_empty()) {
         (true, _) => {
-            Verdict::inconclusive("mysql.role-unknown", "the server does not tell whether it is read-only")
+            Verdict::inconclusive("mysql.role-unknown", "the server does not report whether it is read-only")
         }
         (false, true) => Verdict::passed().fact("role", "primary"),
         (false, false) => {
@@ -47,18 +47,18 @@ fn variable(row: &[Option<Vec<u8>>]) -> Option<(String, &[u8])> {
     Some((line(name, 32).to_ascii_lowercase(), value))
 }
 
-/// MariaDB 12 has more words than `ON` for it.
+/// Treats every value but `OFF` and `0` as on, because MariaDB 12 has more values than `ON`.
 fn is_on(value: &[u8]) -> bool {
     !value.eq_ignore_ascii_case(b"OFF") && value != b"0"
 }
 
-/// Nacos's conclusions. Source: `MysqlHealthCheckProcessor`.
+/// Returns the verdict in `nacos` mode. Source: Nacos `MysqlHealthCheckProcessor`.
 pub(crate) fn nacos(statement: &str, seen: Result<Rows, Trouble>) -> Verdict {
     match seen {
         Ok(rows) if statement == NACOS_STATEMENT => read_only_row(&rows),
         Ok(_) => Verdict::passed(),
         Err(trouble @ Trouble::Dial(DialError::Denied)) => {
-            // The node's own limits; Nacos has none.
+            // Denied by the node's own limits, which Nacos does not have.
             verdict(Outcome::Inconclusive, of_trouble(&trouble).1, words(&trouble))
         }
         Err(trouble) => verdict(Outcome::FailedNow, of_trouble(&trouble).1, words(&trouble)),
@@ -71,12 +71,12 @@ fn read_only_row(rows: &Rows) -> Verdict {
             Verdict::failed("mysql.read-only", "current node is slave!").fact("role", "replica")
         }
         Some(Some(_)) => Verdict::passed().fact("role", "primary"),
-        // The driver reports a column that is not there, and every error of the driver is one at once.
-        _ => Verdict::failed_now("mysql.no-row", "the server does not tell whether it is read-only"),
+        // Nacos's driver reports a missing column as an error, and every driver error fails immediately.
+        _ => Verdict::failed_now("mysql.no-row", "the server does not report whether it is read-only"),
     }
 }
 
-/// What follows from a trouble, and its code.
+/// Returns the outcome and verdict code for an error.
 fn of_trouble(trouble: &Trouble) -> (Outcome, &'static str) {
     match trouble {
         Trouble::Dial(error) => of_dial(error),
@@ -104,28 +104,31 @@ const fn of_dial(error: &DialError) -> (Outcome, &'static str) {
 /// Source of the numbers: the server error references of MySQL 8.4 and MariaDB.
 const fn of_error(code: u16) -> (Outcome, &'static str) {
     match code {
-        // too many connections, of all users or of this one; a resource limit of the user
+        // Too many connections, globally or for this user; user resource limit exceeded.
         1040 | 1203 | 1226 => (Outcome::Inconclusive, "mysql.too-many-connections"),
-        // wrong name or password, no right, host not allowed or blocked, account locked, password expired
+        // Wrong credentials, missing privilege, host not allowed or blocked, account locked, password
+        // expired.
         1044 | 1045 | 1129 | 1130 | 1142 | 1143 | 1227 | 1370 | 1698 | 1820 | 1862 | 3118 | 4151 => {
             (Outcome::Inconclusive, "mysql.access-denied")
         }
-        // blocked for a while after too many wrong passwords, which a check with one brings about: MySQL, MariaDB
+        // Temporarily blocked after failed logins, which the check itself can cause (MySQL, MariaDB).
         3955 | 4150 => (Outcome::Inconclusive, "mysql.access-denied"),
-        // only encrypted connections are taken
+        // The server requires encrypted connections.
         3159 => (Outcome::Inconclusive, "mysql.tls-needed"),
-        // a way of logging in that one side lacks, or a first packet that it does not understand
+        // Unsupported authentication method, or bad handshake.
         1043 | 1251 | 1275 | 1524 => (Outcome::Inconclusive, "mysql.unknown-auth"),
         1053 => (Outcome::FailedNow, "mysql.shutting-down"),
         _ => (Outcome::Failed, "mysql.error"),
     }
 }
 
-/// Whom a server does not let in is a matter of the account, and both servers keep finding new reasons for it. They number
-/// those from 3000 on; below are their old and finished lists, and the errors of clients, by which a proxy says that
-/// the server behind it is away.
+/// Classifies an error received during login.
+///
+/// Unknown codes from 3000 to 4999 count as account problems, because MySQL and MariaDB keep adding such
+/// errors there. Lower codes are closed lists, or client errors with which a proxy reports that its backend
+/// is down.
 const fn of_login_error(code: u16) -> (Outcome, &'static str) {
-    /// the server takes nobody but administrators
+    /// The server accepts only administrators.
     const OFFLINE: u16 = 3032;
     match of_error(code) {
         (Outcome::Failed, _) if code >= 3000 && code < 5000 && code != OFFLINE => {
@@ -142,8 +145,8 @@ fn words(trouble: &Trouble) -> String {
             format!("error {code}: {message}")
         }
         Trouble::Protocol(what) | Trouble::TlsNeeded(what) => (*what).to_owned(),
-        Trouble::NoTls => "TLS is required, and the server has none".to_owned(),
-        Trouble::UnknownAuth(name) => format!("the server wants to log in by {name}, which is not supported"),
+        Trouble::NoTls => "TLS is required, but the server does not support it".to_owned(),
+        Trouble::UnknownAuth(name) => format!("the server requires the unsupported authentication method {name}"),
     }
 }
 

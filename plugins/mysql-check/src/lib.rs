@@ -22,12 +22,12 @@ use options::{Mode, Options};
 use query::{Rows, Session};
 use trouble::Trouble;
 
-/// The statement that Nacos's documentation gives for telling a master from a slave.
+/// The statement that Nacos documents for distinguishing a primary from a replica.
 ///
 /// Source: Nacos `MysqlHealthCheckProcessor.CHECK_MYSQL_MASTER_SQL`.
 pub const NACOS_STATEMENT: &str = "show global variables where variable_name='read_only'";
 
-/// Asks MySQL 5.7 and 8 and MariaDB alike: a name that the server does not know is a row less, not an error.
+/// Works on MySQL 5.7, MySQL 8 and MariaDB: an unknown variable yields no row instead of an error.
 const ROLE_STATEMENT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
      ('read_only', 'super_read_only', 'innodb_read_only', 'version')";
 
@@ -36,46 +36,45 @@ pub struct MySql;
 
 impl HealthCheck for MySql {
     fn describe() -> Descriptor {
-        Descriptor::new("MYSQL", env!("CARGO_PKG_VERSION"), "the server takes writes, or the statement runs")
-            .setting(Setting::text("user", "who logs in").default(""))
+        Descriptor::new("MYSQL", env!("CARGO_PKG_VERSION"), "the server accepts writes, or the statement succeeds")
+            .setting(Setting::text("user", "user name").default(""))
             .setting(Setting::secret("pwd", "the user's password"))
             .setting(
-                Setting::text("cmd", "a statement that must run; empty for the master check").default(""),
+                Setting::text("cmd", "statement that must succeed; empty for the master check").default(""),
             )
             .setting(Setting::choice(
                 "mode",
                 &["master", "nacos"],
-                "whose rules: without it `nacos` when there is a cmd, else `master`",
+                "verdict rules; defaults to `nacos` if cmd is set, otherwise to `master`",
             ))
             .setting(
                 Setting::choice(
                     "tls",
                     &["disabled", "preferred", "required"],
-                    "`preferred` encrypts when the server can and goes on without when it fails",
+                    "`preferred` uses TLS if the server supports it and falls back to plaintext if it fails",
                 )
                 .default("preferred"),
             )
             .setting(
-                Setting::boolean("tls-verify", "whether the server's certificate must be trusted")
+                Setting::boolean("tls-verify", "whether to verify the server's certificate")
                     .default("false"),
             )
             .setting(
                 Setting::boolean(
                     "public-key-retrieval",
-                    "whether the password may be sent without TLS under a key that the server shows",
+                    "whether to send the password without TLS, encrypted with a public key from the server",
                 )
                 .default("false"),
             )
-            .setting(Setting::integer("connect-timeout", 1, 60_000, "milliseconds for the TCP connection"))
+            .setting(Setting::integer("connect-timeout", 1, 60_000, "TCP connect timeout in milliseconds"))
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         options::problems(settings)
     }
 
-    /// A statement costs much less than a login before it, so a connection on which all was well is left to the next check.
-    /// What is not well on such a one is looked at again on a new one: between us and the server may be something that
-    /// leads new connections elsewhere.
+    /// Reuses the connection of a passed check, because a login costs much more than a statement. A failure
+    /// on a reused connection is retried on a new one, which a proxy may route to another server.
     fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
         let options = Options::of(settings)?;
         let left = net.kept().map(|connection| look(&options, Session::new(connection), net));
@@ -91,14 +90,14 @@ impl HealthCheck for MySql {
             None => verdict,
             Some(why) => {
                 let (address, port) = (&target.address, target.port);
-                log::warn(&format!("MySQL at {address}, port {port}: TLS failed, went on without: {why}"));
+                log::warn(&format!("MySQL at {address}, port {port}: TLS failed, fell back to plaintext: {why}"));
                 verdict.fact("tls", format!("failed, went on without: {why}"))
             }
         })
     }
 }
 
-/// Asks, and leaves the connection to the next check or says goodbye.
+/// Runs the statements, then keeps the connection for the next check or closes it.
 fn look<N: Net>(options: &Options<'_>, mut session: Session<N::Connection>, net: &N) -> Verdict {
     let verdict = judge(options, run(&mut session, options));
     if is_well(&verdict) && session.is_clean() {
@@ -121,7 +120,7 @@ fn judge(options: &Options<'_>, seen: Result<Rows, Trouble>) -> Verdict {
     }
 }
 
-/// Runs what the settings ask for. The rows are those of the first statement.
+/// Runs the configured statements and returns the rows of the first.
 fn run(session: &mut Session<impl Connection>, options: &Options<'_>) -> Result<Rows, Trouble> {
     let role = if options.mode == Mode::Master { ROLE_STATEMENT } else { "" };
     let mut first = None;
@@ -129,7 +128,7 @@ fn run(session: &mut Session<impl Connection>, options: &Options<'_>) -> Result<
         let rows = session.query(statement)?;
         first.get_or_insert(rows);
     }
-    // Nacos's driver refuses an empty statement before it sends anything.
+    // Nacos's driver rejects an empty statement without sending it.
     first.ok_or(Trouble::Server { code: 1065, message: "Query was empty".to_owned() })
 }
 

@@ -1,4 +1,4 @@
-//! From a TCP connection to a server that takes statements.
+//! Connection phase: handshake, TLS and authentication.
 
 use crate::auth::{Login, Method, NONCE};
 use crate::options::{Mode, Options, Tls};
@@ -10,22 +10,22 @@ use mysql_common::constants::CapabilityFlags;
 use mysql_common::packets::{AuthPlugin, HandshakeResponse, SslRequest};
 use mysql_common::proto::MySerialize;
 
-/// The largest packet that is announced to the server, in bytes.
+/// Maximum packet size advertised to the server, in bytes.
 const MAX_PACKET: u32 = 1 << 20;
-/// utf8mb4_general_ci, which every supported server knows.
+/// `utf8mb4_general_ci`, available on every supported server.
 const CHARACTER_SET: u8 = 45;
-/// Packets after which a login that does not end is given up.
+/// Maximum number of server packets during authentication.
 const MAX_ROUNDS: usize = 8;
 
-/// What came of a login.
+/// Result of connecting and logging in.
 pub(crate) struct Opened<C> {
     pub(crate) session: Result<Session<C>, Trouble>,
-    /// why it was done without TLS although the server has it
+    /// The TLS error, if the login fell back to plaintext.
     pub(crate) tls_failed: Option<String>,
 }
 
-/// Connects and logs in. Where TLS is only preferred and fails - old servers know no version of it that is still
-/// used - a second connection does without.
+/// Connects and logs in. If TLS is only preferred and fails, as with servers that have only obsolete
+/// versions, retries on a plaintext connection.
 pub(crate) fn open<N: Net>(options: &Options<'_>, net: &N) -> Opened<N::Connection> {
     let mut session = attempt(options, net);
     let failed = session.as_ref().err().and_then(Trouble::of_tls).map(str::to_owned);
@@ -54,8 +54,8 @@ fn attempt<N: Net>(options: &Options<'_>, net: &N) -> Result<Session<N::Connecti
     Ok(Session::over(wire))
 }
 
-/// Nacos's driver gives up by itself, which makes a silent host unhealthy at once; so this has to end a little
-/// before the host ends the check. Source: Nacos `MysqlHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
+/// Returns the connect timeout. In `nacos` mode a connect timeout fails the instance immediately, so it must
+/// expire shortly before the host's deadline. Source: Nacos `MysqlHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 fn connect_timeout(options: &Options<'_>, net: &impl Net) -> Option<Duration> {
     const NACOS: Duration = Duration::from_millis(500);
     const BEFORE_THE_END: Duration = Duration::from_millis(20);
@@ -66,7 +66,7 @@ fn connect_timeout(options: &Options<'_>, net: &impl Net) -> Option<Duration> {
     }
 }
 
-/// What is wanted of what the server can do.
+/// Negotiates the capability flags.
 fn capabilities(greeting: &Greeting, options: &Options<'_>) -> Result<CapabilityFlags, Trouble> {
     let needed = CapabilityFlags::CLIENT_PROTOCOL_41 | CapabilityFlags::CLIENT_SECURE_CONNECTION;
     if !greeting.capabilities.contains(needed) {
@@ -93,7 +93,7 @@ fn response(user: &str, capabilities: CapabilityFlags, login: &Login<'_>, answer
         .then(|| AuthPlugin::from_bytes(login.method().name()));
     let packet = HandshakeResponse::new(
         Some(answer),
-        (5, 7, 0), // only chooses utf8mb4
+        (5, 7, 0), // only selects utf8mb4
         Some(user.as_bytes()),
         None::<Vec<u8>>,
         plugin,
@@ -106,7 +106,7 @@ fn response(user: &str, capabilities: CapabilityFlags, login: &Login<'_>, answer
     payload
 }
 
-/// Answers until the server says yes or no.
+/// Responds to authentication packets until the server accepts or rejects the login.
 fn finish<C: Connection>(wire: &mut Wire<C>, login: &mut Login<'_>) -> Result<(), Trouble> {
     for _ in 0..MAX_ROUNDS {
         let packet = wire.receive()?;
@@ -116,7 +116,7 @@ fn finish<C: Connection>(wire: &mut Wire<C>, login: &mut Login<'_>) -> Result<()
             Some((0xfe, [])) => return Err(Trouble::UnknownAuth("mysql_old_password".to_owned())),
             Some((0xfe, rest)) => {
                 let mut cursor = Cursor::new(rest);
-                let name = cursor.until_zero().ok_or(Trouble::Protocol("a switch without a name"))?;
+                let name = cursor.until_zero().ok_or(Trouble::Protocol("authentication switch request without a method name"))?;
                 let answer = login.switch(Method::named(name), cursor.rest())?;
                 wire.send(&answer)?;
             }
@@ -125,10 +125,10 @@ fn finish<C: Connection>(wire: &mut Wire<C>, login: &mut Login<'_>) -> Result<()
                     wire.send(&answer)?;
                 }
             }
-            _ => return Err(Trouble::Protocol("a packet within the login that has no meaning")),
+            _ => return Err(Trouble::Protocol("unexpected packet during authentication")),
         }
     }
-    Err(Trouble::Protocol("the login does not end"))
+    Err(Trouble::Protocol("too many authentication rounds"))
 }
 
 /// The server's first packet.
@@ -143,7 +143,7 @@ impl Greeting {
         match packet.first() {
             Some(0xff) => Err(error_of(packet)),
             Some(10) => Self::version_10(&packet[1..]).ok_or(Trouble::Protocol("the greeting is too short")),
-            _ => Err(Trouble::Protocol("no greeting of a MySQL server")),
+            _ => Err(Trouble::Protocol("the response is not a MySQL greeting")),
         }
     }
 
@@ -161,7 +161,7 @@ impl Greeting {
         cursor.take(10)?;
         let second = cursor.take(challenge.saturating_sub(8).max(13))?;
         let bits = u32::from(high) << 16 | u32::from(low);
-        let name = cursor.until_zero().unwrap_or_else(|| cursor.rest()); // some servers send no zero
+        let name = cursor.until_zero().unwrap_or_else(|| cursor.rest()); // some servers omit the NUL
         Some(Self {
             capabilities: CapabilityFlags::from_bits_truncate(bits),
             nonce: [first, second.get(..NONCE - 8)?].concat().try_into().ok()?,

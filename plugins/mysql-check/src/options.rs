@@ -2,16 +2,16 @@
 
 use muster_sdk::health_check::*;
 
-/// Whose rules turn what was seen into a verdict.
+/// The rules that map a result to a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// a server that takes writes is healthy; what says nothing about the server is inconclusive
+    /// A writable server is healthy; errors that say nothing about its health are inconclusive.
     Master,
-    /// what Nacos concludes
+    /// The same verdicts as Nacos.
     Nacos,
 }
 
-/// When the connection is encrypted.
+/// Whether the connection uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tls {
     Disabled,
@@ -19,7 +19,7 @@ pub(crate) enum Tls {
     Required,
 }
 
-/// The settings, parsed. No `Debug`: it holds the password.
+/// Parsed settings. Does not implement `Debug` because it holds the password.
 #[derive(Clone, Copy)]
 pub(crate) struct Options<'a> {
     pub(crate) mode: Mode,
@@ -47,7 +47,7 @@ impl<'a> Options<'a> {
     }
 }
 
-/// A `null` of Nacos's JSON says the same as nothing.
+/// Returns `cmd`. A blank value, such as a `null` in Nacos's JSON, counts as unset.
 fn command(settings: &Settings) -> &str {
     if settings.text("cmd").trim().is_empty() { "" } else { settings.text("cmd") }
 }
@@ -71,14 +71,14 @@ fn tls(settings: &Settings) -> Result<Tls, Problem> {
     }
 }
 
-/// Settings that each fit, but not together.
+/// Returns the problems of settings that conflict with each other.
 pub(crate) fn problems(settings: &Settings) -> Vec<Problem> {
     let mut problems = Vec::new();
     if settings.get("mode") == Some("nacos") && command(settings).is_empty() {
-        problems.push(Problem::new("cmd", "mode nacos needs a statement"));
+        problems.push(Problem::new("cmd", "is required in mode nacos"));
     }
     if settings.flag("tls-verify") == Ok(true) && tls(settings) != Ok(Tls::Required) {
-        problems.push(Problem::new("tls-verify", "is of use only with tls = required"));
+        problems.push(Problem::new("tls-verify", "requires tls = required"));
     }
     problems
 }

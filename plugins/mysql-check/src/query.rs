@@ -1,31 +1,32 @@
-//! Statements and their answers.
+//! Command phase: statements and result sets.
 
 use crate::trouble::Trouble;
 use crate::wire::{Cursor, Wire, line};
 use muster_sdk::health_check::Connection;
 
-/// Rows that are kept; the rest is read and dropped.
+/// Maximum number of rows to keep; the rest are read and discarded.
 const MAX_ROWS: usize = 16;
-/// Fields of a row that are kept.
+/// Maximum number of fields to keep per row.
 const MAX_FIELDS: usize = 4;
-/// Bytes of an answer after which the check stops listening: the statement runs, which was the question.
+/// Maximum bytes of a result to read. By then the statement is known to succeed.
 const MAX_ANSWER: usize = 256 << 10;
 
-/// The first rows of an answer. A statement without rows has none.
+/// The first rows of a result; empty if the statement returns no result set.
 pub(crate) type Rows = Vec<Vec<Option<Vec<u8>>>>;
 
 const COM_QUIT: u8 = 0x01;
 const COM_QUERY: u8 = 0x03;
-/// The packet that ends a session.
+/// A complete `COM_QUIT` packet.
 pub(crate) const GOODBYE: &[u8] = &[1, 0, 0, 0, COM_QUIT];
 
-/// A transaction is open, and more results follow. Source: "SERVER_STATUS_flags_enum" of MySQL's internals documentation.
+/// Status flags for an open transaction and for pending results. Source: "SERVER_STATUS_flags_enum" in
+/// MySQL's internals documentation.
 const UNFINISHED: u16 = 0x0001 | 0x0008;
 
-/// A server that takes statements.
+/// An authenticated connection.
 pub(crate) struct Session<C> {
     wire: Wire<C>,
-    /// the last statement left nothing behind
+    /// The last statement left no open transaction or pending result.
     is_finished: bool,
 }
 
@@ -34,12 +35,12 @@ impl<C: Connection> Session<C> {
         Self { wire, is_finished: false }
     }
 
-    /// On a connection that is logged in.
+    /// Wraps a connection that is already authenticated.
     pub(crate) const fn new(connection: C) -> Self {
         Self::over(Wire::new(connection))
     }
 
-    /// Whether another check can go on with the connection.
+    /// Returns whether the next check can reuse the connection.
     pub(crate) fn is_clean(&self) -> bool {
         self.is_finished && self.wire.is_empty()
     }
@@ -59,16 +60,16 @@ impl<C: Connection> Session<C> {
                 Ok(Rows::new())
             }
             Some(0xff) => Err(error_of(head)),
-            Some(0xfb) => Err(Trouble::Protocol("the server asks for a local file")),
+            Some(0xfb) => Err(Trouble::Protocol("the server requested a local file")),
             _ => {
-                let columns = Cursor::new(head).number().ok_or(Trouble::Protocol("no count of columns"))?;
+                let columns = Cursor::new(head).number().ok_or(Trouble::Protocol("missing column count"))?;
                 self.columns(columns)?;
                 self.rows()
             }
         }
     }
 
-    /// Skips the descriptions of the columns and the mark at their end.
+    /// Skips the column definitions and their EOF packet.
     fn columns(&mut self, count: usize) -> Result<(), Trouble> {
         if count > 4096 {
             return Err(Trouble::Protocol("too many columns")); // MySQL's own limit
@@ -76,7 +77,7 @@ impl<C: Connection> Session<C> {
         for _ in 0..count {
             self.wire.receive()?;
         }
-        if is_end(self.wire.receive()?) { Ok(()) } else { Err(Trouble::Protocol("no end of the columns")) }
+        if is_end(self.wire.receive()?) { Ok(()) } else { Err(Trouble::Protocol("missing EOF packet after the columns")) }
     }
 
     fn rows(&mut self) -> Result<Rows, Trouble> {
@@ -93,23 +94,23 @@ impl<C: Connection> Session<C> {
             }
             heard += packet.len();
             if rows.len() < MAX_ROWS {
-                rows.push(row(packet).ok_or(Trouble::Protocol("a row is cut"))?);
+                rows.push(row(packet).ok_or(Trouble::Protocol("truncated row"))?);
             }
         }
         Ok(rows)
     }
 
-    /// Says goodbye, so that the server does not count the connection as aborted. It has nothing to answer.
+    /// Sends `COM_QUIT`, so that the server does not count the connection as aborted. There is no response.
     pub(crate) fn quit(&mut self) {
-        let _ = self.wire.command(&[COM_QUIT]); // the check is over, whether it arrives or not
+        let _ = self.wire.command(&[COM_QUIT]); // best effort: the check is over
     }
 }
 
-/// The flags of an answer without rows.
+/// Returns the status flags of an OK packet.
 fn status_of_ok(packet: &[u8]) -> Option<u16> {
     let mut cursor = Cursor::new(packet.get(1..)?);
-    cursor.number()?; // rows that were changed
-    cursor.number()?; // the last number that was given
+    cursor.number()?; // affected rows
+    cursor.number()?; // last insert id
     cursor.u16()
 }
 
@@ -126,16 +127,16 @@ fn row(packet: &[u8]) -> Option<Vec<Option<Vec<u8>>>> {
     Some(fields)
 }
 
-/// The mark at the end of columns and of rows; a row that begins with 0xfe is longer.
+/// Returns whether this is an EOF packet. A row that starts with 0xfe is longer.
 fn is_end(packet: &[u8]) -> bool {
     packet.first() == Some(&0xfe) && packet.len() < 9
 }
 
-/// The server's error. Before the login it has no SQL state.
+/// Parses an ERR packet. It has no SQL state before the login.
 pub(crate) fn error_of(packet: &[u8]) -> Trouble {
     let mut cursor = Cursor::new(packet);
     let code = cursor.take(1).and_then(|_| cursor.u16());
-    let Some(code) = code else { return Trouble::Protocol("an error without a number") };
+    let Some(code) = code else { return Trouble::Protocol("error packet without a code") };
     if cursor.rest().first() == Some(&b'#') {
         cursor.take(6);
     }

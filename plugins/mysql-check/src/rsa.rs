@@ -1,17 +1,16 @@
-//! A password sealed under the public key that a server shows.
+//! Password encryption with the server's RSA public key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use mysql_common::crypto::rsa::{GetRandom, Pkcs1OaepPadding, PublicKey};
 use mysql_common::num_bigint::BigUint;
 
-/// Smallest and largest modulus in bytes: 1024 to 8192 bits. Below it a password is not safe, above it one check
-/// would take too long.
+/// Accepted modulus sizes: 1024 to 8192 bits. Smaller keys are unsafe; larger ones make a check too slow.
 const MODULUS: std::ops::RangeInclusive<usize> = 128..=1024;
-/// Bytes that OAEP with SHA-1 needs of the modulus.
+/// Padding overhead of OAEP with SHA-1, in bytes.
 const OAEP: usize = 42;
 
-/// The password with its zero, covered with the challenge and encrypted as MySQL 8.0.5 and later want it.
+/// XORs the NUL-terminated password with the challenge and encrypts it, as MySQL 8.0.5 and later expect.
 pub(crate) fn seal(password: &[u8], nonce: &[u8], pem: &[u8]) -> Option<Vec<u8>> {
     let key = public_key(pem)?;
     let covered: Vec<u8> =
@@ -62,7 +61,7 @@ fn rsa_key(der: &[u8]) -> Option<PublicKey> {
     fits.then(|| PublicKey::new(BigUint::from_bytes_be(modulus), BigUint::from_bytes_be(exponent)))
 }
 
-/// The content of an element with this tag, and what follows it.
+/// Returns the content of a DER element with this tag, and the remaining input.
 fn element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (&found, rest) = der.split_first()?;
     let (&first, rest) = rest.split_first()?;
@@ -114,7 +113,7 @@ mod tests {
                 broken[place] = value;
                 let text = STANDARD.encode(&broken);
                 let pem = format!("-----BEGIN PUBLIC KEY-----\n{text}\n-----END PUBLIC KEY-----\n");
-                let _ = seal(b"secret", &[7; 20], pem.as_bytes()); // either is right; a panic is not
+                let _ = seal(b"secret", &[7; 20], pem.as_bytes()); // any result is fine, but not a panic
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Conversations with scripted servers.
+//! Tests against scripted servers.
 
 mod server;
 
@@ -13,7 +13,7 @@ fn check(pairs: &[(&str, &str)], net: &FakeNet) -> Verdict {
     let settings = Settings::with_defaults(&MySql::describe(), &[pairs, &login].concat());
     let verdict = MySql::check(&Target::at("10.0.0.1", 3306), &settings, net).unwrap();
     let told = format!("{verdict:?} {:?}", muster_sdk::fake::logged());
-    assert!(!told.contains(PASSWORD), "the password is told: {told}");
+    assert!(!told.contains(PASSWORD), "the password leaked: {told}");
     verdict
 }
 
@@ -25,7 +25,7 @@ fn fact<'a>(verdict: &'a Verdict, key: &str) -> Option<&'a str> {
     verdict.facts.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
 }
 
-/// A server with `mysql_native_password` that answers one statement with `answer` and hears the goodbye.
+/// Scripts a `mysql_native_password` server that responds to one statement and expects `COM_QUIT`.
 fn native(statement: &'static str, answer: Vec<u8>) -> FakeNet {
     FakeNet::new().accepts(
         Script::new()
@@ -58,10 +58,10 @@ fn a_server_that_takes_writes_is_a_healthy_primary() {
     assert_eq!(of(&verdict), (Outcome::Passed, ""));
     assert_eq!((fact(&verdict, "role"), fact(&verdict, "version")), (Some("primary"), Some("8.0.36")));
     assert_eq!((net.unplayed(), net.connections()), (0, 1), "one connection, closed with COM_QUIT");
-    assert_eq!(net.kept_with(), Some(QUIT.to_vec()), "by the host, when no check wants it any more");
+    assert_eq!(net.kept_with(), Some(QUIT.to_vec()), "sent by the host when it closes the pooled connection");
 }
 
-/// The connection of the check before, on which the server answers with `answer`.
+/// Scripts a pooled connection that responds to the role query.
 fn left(answer: Vec<u8>) -> Script {
     Script::new().answer(move |query| {
         assert_eq!(query, packet(0, &[&[3], ROLE_STATEMENT.as_bytes()].concat()));
@@ -85,7 +85,7 @@ fn what_is_not_well_on_an_old_connection_is_looked_at_on_a_new_one() {
         assert_eq!(fact(&verdict, "role"), Some("primary"));
     }
     let demoted = roles(&[["read_only", "ON"]]).has_kept(left(result(&[["read_only", "OFF"]])));
-    assert_eq!(of(&check(&[], &demoted)).0, Outcome::Passed, "as long as the old one says so");
+    assert_eq!(of(&check(&[], &demoted)).0, Outcome::Passed, "the pooled connection still reports a primary");
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn nothing_is_left_that_would_disturb_the_next_check() {
     }
     let net = roles(&[["read_only", "ON"]]);
     check(&[], &net);
-    assert_eq!(net.kept_with(), None, "a replica is looked at anew");
+    assert_eq!(net.kept_with(), None, "connections to replicas are not pooled");
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn n295_no_row_is_a_driver_error() {
     assert_eq!(of(&verdict), (Outcome::FailedNow, "mysql.no-row"));
 }
 
-/// A server that refuses the login.
+/// Scripts a server that rejects the login.
 fn refusing(code: u16, message: &'static str) -> FakeNet {
     FakeNet::new().accepts(
         Script::new()
@@ -181,7 +181,7 @@ fn a_bad_login_says_nothing_about_the_server_in_the_master_check() {
         // blocked after too many wrong passwords: MySQL, MariaDB
         (3955, (Outcome::Inconclusive, "mysql.access-denied")),
         (4150, (Outcome::Inconclusive, "mysql.access-denied")),
-        // a reason that the next release may have
+        // a code that a future release may add
         (4999, (Outcome::Inconclusive, "mysql.access-denied")),
         (1043, (Outcome::Inconclusive, "mysql.unknown-auth")),
         (1040, (Outcome::Inconclusive, "mysql.too-many-connections")),
@@ -189,7 +189,7 @@ fn a_bad_login_says_nothing_about_the_server_in_the_master_check() {
         (3159, (Outcome::Inconclusive, "mysql.tls-needed")),
         (1053, (Outcome::FailedNow, "mysql.shutting-down")),
         (2000, (Outcome::Failed, "mysql.error")),
-        // offline mode; a proxy without a server behind it
+        // offline mode; a proxy without a backend
         (3032, (Outcome::Failed, "mysql.error")),
         (2003, (Outcome::Failed, "mysql.error")),
         (9001, (Outcome::Failed, "mysql.error")),
@@ -477,7 +477,7 @@ fn a_long_answer_is_heard_only_so_far() {
     let long = "x".repeat(60_000);
     let rows: Vec<[&str; 2]> = vec![["a", &long]; 5];
     let mut answer = result(&rows);
-    answer.truncate(answer.len() - 9); // the end of the rows never comes
+    answer.truncate(answer.len() - 9); // drop the EOF packet
     assert_eq!(of(&check(&[("cmd", "do 1")], &native("do 1", answer))).0, Outcome::Passed);
 }
 

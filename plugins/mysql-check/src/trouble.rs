@@ -1,23 +1,23 @@
-//! Why a check came to no answer.
+//! Errors of a check.
 
 use muster_sdk::health_check::DialError;
 
-/// What stood in the way. Holds no password.
+/// The reason why a check has no result. Never contains the configured password.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Trouble {
-    /// there was no TCP connection, or it broke
+    /// The TCP connection failed or broke.
     Dial(DialError),
-    /// the server's own error
+    /// The server returned an error.
     Server { code: u16, message: String },
-    /// the server's own error before it took any statement
+    /// The server returned an error during login.
     Login { code: u16, message: String },
-    /// it does not speak as a MySQL server does
+    /// The server violated the MySQL protocol.
     Protocol(&'static str),
-    /// TLS is required, and the server has none
+    /// TLS is required, but the server does not support it.
     NoTls,
-    /// the password may not leave without TLS
+    /// The password cannot be sent without TLS.
     TlsNeeded(&'static str),
-    /// the server wants a way of logging in that the check does not know
+    /// The server requires an unsupported authentication method.
     UnknownAuth(String),
 }
 
@@ -34,8 +34,8 @@ impl From<DialError> for Trouble {
 }
 
 impl Trouble {
-    /// The same with the password struck out of the server's words: after a login in full a server knows it, and
-    /// may put it there.
+    /// Redacts the password from the server's message. After full authentication the server knows the
+    /// password and may echo it.
     pub(crate) fn without(self, password: &str) -> Self {
         match self {
             Self::Server { code, message } => Self::Server { code, message: struck(message, password) },
@@ -45,7 +45,7 @@ impl Trouble {
         }
     }
 
-    /// The same, seen before the server took any statement.
+    /// Marks a server error as received during login.
     pub(crate) fn at_login(self) -> Self {
         match self {
             Self::Server { code, message } => Self::Login { code, message },
@@ -53,7 +53,7 @@ impl Trouble {
         }
     }
 
-    /// Why TLS itself failed, if it did.
+    /// Returns the reason if this is a TLS error.
     pub(crate) fn of_tls(&self) -> Option<&str> {
         match self {
             Self::Dial(DialError::Tls(why)) => Some(why),
@@ -62,7 +62,7 @@ impl Trouble {
     }
 }
 
-/// `text` with `password` struck out.
+/// Replaces `password` in `text` with `***`.
 pub(crate) fn struck(text: String, password: &str) -> String {
     if password.is_empty() { text } else { text.replace(password, "***") }
 }

@@ -1,21 +1,20 @@
-//! Packets of the MySQL protocol, and a cursor that cannot run past their end.
+//! MySQL packet framing and a bounds-checked cursor.
 
 use crate::trouble::Trouble;
 use muster_sdk::health_check::{Connection, DialError};
 
-/// The longest packet that is accepted, in bytes. A check asks for little; the protocol allows 16 MiB.
+/// Maximum packet size in bytes. The protocol allows 16 MiB, but a check needs little.
 const MAX_PACKET: usize = 256 << 10;
-/// How much is read at once, in bytes: all that a server says to a usual check fits.
+/// Read size in bytes, enough for all responses of a typical check.
 const CHUNK: usize = 1 << 10;
 
-/// A connection that carries packets.
+/// A connection with MySQL packet framing.
 pub(crate) struct Wire<C> {
     connection: C,
-    /// what was read
     read: Vec<u8>,
-    /// how much of it was taken
+    /// Number of buffered bytes already consumed.
     taken: usize,
-    /// number of the next packet
+    /// Sequence id of the next packet.
     sequence: u8,
 }
 
@@ -24,7 +23,7 @@ impl<C: Connection> Wire<C> {
         Self { connection, read: Vec::new(), taken: 0, sequence: 0 }
     }
 
-    /// Whether all that was read was taken.
+    /// Returns whether all buffered bytes were consumed.
     pub(crate) const fn is_empty(&self) -> bool {
         self.taken == self.read.len()
     }
@@ -33,20 +32,20 @@ impl<C: Connection> Wire<C> {
         self.connection
     }
 
-    /// The payload of the next packet.
+    /// Reads the next packet and returns its payload.
     pub(crate) fn receive(&mut self) -> Result<&[u8], Trouble> {
         let &[low, middle, high, sequence] = self.take(4)? else {
-            return Err(Trouble::Protocol("a packet without a head"));
+            return Err(Trouble::Protocol("truncated packet header"));
         };
         let length = usize::from(low) | usize::from(middle) << 8 | usize::from(high) << 16;
         if length > MAX_PACKET {
-            return Err(Trouble::Protocol("a packet is too long"));
+            return Err(Trouble::Protocol("packet too large"));
         }
         self.sequence = sequence.wrapping_add(1);
         self.take(length)
     }
 
-    /// The next `length` bytes.
+    /// Reads exactly `length` bytes.
     fn take(&mut self, length: usize) -> Result<&[u8], Trouble> {
         if self.read.len() - self.taken < length {
             self.read.drain(..self.taken);
@@ -64,7 +63,7 @@ impl<C: Connection> Wire<C> {
         Ok(&self.read[from..self.taken])
     }
 
-    /// Sends an answer within the running exchange.
+    /// Sends a packet in the current exchange.
     pub(crate) fn send(&mut self, payload: &[u8]) -> Result<(), Trouble> {
         let length = u32::try_from(payload.len()).unwrap_or(u32::MAX).to_le_bytes();
         if payload.len() > MAX_PACKET {
@@ -83,16 +82,16 @@ impl<C: Connection> Wire<C> {
         self.send(payload)
     }
 
-    /// Goes on with TLS.
+    /// Upgrades the connection to TLS.
     pub(crate) fn start_tls(&mut self, verify: bool) -> Result<(), Trouble> {
         if !self.is_empty() {
-            return Err(Trouble::Protocol("bytes before TLS that were not asked for"));
+            return Err(Trouble::Protocol("unexpected data before the TLS handshake"));
         }
         Ok(self.connection.start_tls(None, verify)?)
     }
 }
 
-/// Reads a payload from its start. Every method is none past the end.
+/// A cursor over a payload. Reads past the end return `None`.
 #[derive(Clone, Copy)]
 pub(crate) struct Cursor<'a>(&'a [u8]);
 
@@ -115,7 +114,7 @@ impl<'a> Cursor<'a> {
         self.take(2).map(|bytes| u16::from_le_bytes([bytes[0], bytes[1]]))
     }
 
-    /// Up to a zero, which is dropped.
+    /// Reads a NUL-terminated string, without the NUL.
     pub(crate) fn until_zero(&mut self) -> Option<&'a [u8]> {
         let length = self.0.iter().position(|&byte| byte == 0)?;
         let head = self.take(length);
@@ -127,7 +126,7 @@ impl<'a> Cursor<'a> {
         self.0
     }
 
-    /// A length-encoded number of at most four bytes' worth.
+    /// Reads a length-encoded integer. Returns `None` if it overflows `usize`.
     pub(crate) fn number(&mut self) -> Option<usize> {
         let width = match self.byte()? {
             small @ 0..=0xfa => return Some(usize::from(small)),
@@ -140,7 +139,7 @@ impl<'a> Cursor<'a> {
         usize::try_from(wide).ok()
     }
 
-    /// A length-encoded text, or a null.
+    /// Reads a length-encoded string, or SQL `NULL`.
     pub(crate) fn field(&mut self) -> Option<Option<&'a [u8]>> {
         if self.0.first() == Some(&0xfb) {
             self.byte();
@@ -151,7 +150,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// A server's text as one short line: printable, at most `most` characters.
+/// Converts text from the server to one printable line of at most `max_chars` characters.
 pub(crate) fn line(bytes: &[u8], most: usize) -> String {
     let text = String::from_utf8_lossy(bytes);
     if text.len() <= most && !text.bytes().any(|byte| byte.is_ascii_control()) && text.is_ascii() {

@@ -1,6 +1,7 @@
-//! The client against a real MariaDB, natively. `tests/run` installs Debian's `mariadb-server`. The whole way, with the component in a node and a replica, is in `tests/`.
+//! Runs the client natively against a real MariaDB. `tests/run` installs Debian's `mariadb-server`. The
+//! end-to-end test, with the component in a node and a replica, is in `tests/`.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of a test")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 use muster_mysql_check::{MySql, NACOS_STATEMENT};
 use muster_sdk::fake::StdNet;
@@ -21,7 +22,7 @@ impl MariaDb {
     fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let data = format!("--datadir={}", folder.path().join("data").display());
-        // servers that share a folder for temporary tables delete each other's
+        // Servers that share a temporary directory delete each other's tables.
         let temporary = folder.path().join("tmp");
         std::fs::create_dir(&temporary).unwrap();
         let installed = Command::new("mariadb-install-db")
@@ -36,7 +37,7 @@ impl MariaDb {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status()
-            .expect("mariadb-install-db is of Debian's mariadb-server");
+            .expect("mariadb-install-db not found; install Debian's mariadb-server");
         assert!(installed.success());
         let port = TcpListener::bind((ADDRESS, 0)).unwrap().local_addr().unwrap().port();
         let process = Command::new("mariadbd")
@@ -65,16 +66,16 @@ impl MariaDb {
         server
     }
 
-    /// Polls until it answers: at most 30 s.
+    /// Polls until the server responds, for at most 30 s.
     fn wait(&self) {
         for _ in 0..300 {
             if self.client("SELECT 1").0 {
                 return;
             }
-            #[allow(clippy::disallowed_methods, reason = "polls a server that is starting, with an end")]
+            #[allow(clippy::disallowed_methods, reason = "bounded polling of a starting server")]
             std::thread::sleep(std::time::Duration::from_millis(100));
         }
-        panic!("mariadbd does not start");
+        panic!("mariadbd did not start");
     }
 
     fn client(&self, statement: &str) -> (bool, String) {
@@ -108,7 +109,7 @@ fn socket(folder: &Path) -> String {
 
 impl Drop for MariaDb {
     fn drop(&mut self) {
-        let _ = self.process.kill(); // it may be gone already
+        let _ = self.process.kill(); // it may have exited already
         let _ = self.process.wait();
     }
 }
@@ -161,7 +162,7 @@ fn the_checks_follow_a_real_server() {
 #[test]
 fn a_full_server_and_none_at_all() {
     let server = MariaDb::start();
-    // 10 connections, the least that MariaDB allows
+    // The limit is 10 connections, MariaDB's minimum.
     let mut held = Vec::new();
     let mut verdict = server.check(&[]);
     for _ in 0..16 {

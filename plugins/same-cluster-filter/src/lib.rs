@@ -1,11 +1,12 @@
-//! `same-cluster-first`: subscribers get the instances near them, and all of them when too few are healthy there.
+//! `same-cluster-first`: sends subscribers the instances in their own service cluster, or all instances if
+//! too few of those are healthy.
 
 use muster_sdk::push_filter::*;
 
-/// Keeps what is where the subscriber is.
+/// Push filter that prefers instances in the subscriber's location.
 pub struct SameClusterFirst;
 
-/// The word in `key` that means the cluster's name instead of a metadata key.
+/// Value of `key` that selects the cluster name instead of a metadata key.
 const CLUSTER: &str = "cluster";
 
 impl PushFilter for SameClusterFirst {
@@ -13,19 +14,19 @@ impl PushFilter for SameClusterFirst {
         Descriptor::new(
             "same-cluster-first",
             env!("CARGO_PKG_VERSION"),
-            "instances of the subscriber's own cluster, all when too few of those are healthy",
+            "prefers instances in the subscriber's cluster; sends all if too few of those are healthy",
         )
-        .setting(Setting::text("label", "label of the subscriber that says where it is").default(CLUSTER))
+        .setting(Setting::text("label", "subscriber label that holds its location").default(CLUSTER))
         .setting(
-            Setting::text("key", "`cluster` for the instance's cluster, else a metadata key of it")
+            Setting::text("key", "metadata key that holds an instance's location, or `cluster` for its cluster name")
                 .default(CLUSTER),
         )
         .setting(
-            Setting::integer("min-healthy", 0, 1_000_000, "fewer healthy ones than this spill over to all")
+            Setting::integer("min-healthy", 0, 1_000_000, "minimum number of healthy local instances; below it all instances are sent")
                 .default("1"),
         )
         .setting(
-            Setting::integer("min-healthy-percent", 0, 100, "a smaller healthy share of them does so too")
+            Setting::integer("min-healthy-percent", 0, 100, "minimum percentage of healthy local instances; below it all instances are sent")
                 .default("0"),
         )
     }
@@ -62,14 +63,14 @@ impl PushFilter for SameClusterFirst {
     }
 }
 
-/// How many healthy instances are enough.
+/// Minimum number and percentage of healthy local instances.
 #[derive(Clone, Copy)]
 struct Floor {
     count: u64,
     percent: u64,
 }
 
-/// The indices with `code`, or all.
+/// Selects the instances with `code`, or all instances if too few of those are healthy.
 fn near(column: &Column, code: u32, states: &[u8], floor: Floor) -> Selection {
     let chosen = column.rows(|its| its == code);
     let (mut serving, mut healthy) = (0_u64, 0_u64);
@@ -137,7 +138,7 @@ mod tests {
         assert!(matches!(select(at, rows.clone(), &[("min-healthy-percent", "51")]), Selection::All));
         assert!(is(&select(at, rows.clone(), &[("min-healthy-percent", "50")]), &[1, 3]));
         rows[3] = rows[3].clone().disabled();
-        assert!(matches!(select(at, rows, &[]), Selection::All), "out of service is not healthy");
+        assert!(matches!(select(at, rows, &[]), Selection::All), "disabled instances do not count as healthy");
     }
 
     #[test]

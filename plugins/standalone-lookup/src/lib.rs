@@ -1,16 +1,16 @@
-//! `standalone`: this node is the whole cluster.
+//! `standalone`: the local node is the only member.
 
 use muster_sdk::member_lookup::*;
 
-/// Answers with the node that asks.
+/// Member lookup that returns the local node.
 pub struct Standalone;
 
-/// There is nothing to wait for; the longest time that the host allows.
+/// The list never changes, so this is the longest interval that the host allows.
 const NEXT: Duration = Duration::from_secs(3600);
 
 impl MemberLookup for Standalone {
     fn describe() -> Descriptor {
-        Descriptor::new("standalone", env!("CARGO_PKG_VERSION"), "this node alone")
+        Descriptor::new("standalone", env!("CARGO_PKG_VERSION"), "this node is the only member")
     }
 
     fn find(node: &ThisNode, _: &Settings, cookie: Option<&[u8]>, _: &impl Sources) -> Result<Answer, Fault> {

@@ -1,9 +1,10 @@
-//! `subset`: each subscriber gets a few of many instances, always the same ones, so that nobody holds connections to all.
+//! `subset`: sends each subscriber a stable subset of the instances, so that it does not connect to all of
+//! them.
 
 use muster_sdk::push_filter::*;
 use std::cmp::Reverse;
 
-/// Keeps the instances that rank highest for the subscriber.
+/// Push filter that selects instances by rendezvous hashing.
 pub struct Subset;
 
 impl PushFilter for Subset {
@@ -11,11 +12,11 @@ impl PushFilter for Subset {
         Descriptor::new(
             "subset",
             env!("CARGO_PKG_VERSION"),
-            "a few of the healthy instances for each subscriber, by hash, spread evenly",
+            "sends each subscriber a stable, evenly spread subset of the healthy instances",
         )
-        .setting(Setting::integer("size", 1, 1_000_000, "how many each subscriber gets").default("20"))
+        .setting(Setting::integer("size", 1, 1_000_000, "number of instances per subscriber").default("20"))
         .setting(
-            Setting::choice("by", &["address", "app"], "who gets the same: an address or an application")
+            Setting::choice("by", &["address", "app"], "whether subsets are assigned by address or by application")
                 .default("address"),
         )
     }
@@ -29,7 +30,7 @@ impl PushFilter for Subset {
         let size: usize = settings.number("size")?.unwrap_or(20);
         let states = among.states();
         let serving = states.iter().filter(|state| serves(**state)).count();
-        // with so few healthy ones everybody has to take what there is
+        // The serving instances fit in one subset.
         if serving <= size {
             return Ok(Selection::All);
         }
@@ -42,7 +43,7 @@ impl PushFilter for Subset {
                 (Reverse(spread(&[&who, &address, &port.to_string()])), index)
             })
             .collect();
-        // one that comes or goes changes the list of those only for whom it is among the highest
+        // Adding or removing an instance affects only the subscribers for which it ranks in the top `size`.
         ranked.select_nth_unstable(size);
         ranked.truncate(size);
         let mut chosen: Vec<u32> = ranked.into_iter().map(|(_, index)| index).collect();

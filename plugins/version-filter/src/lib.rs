@@ -1,8 +1,8 @@
-//! `version-match`: subscribers get the instances of their own version.
+//! `version-match`: sends subscribers the instances that match their version.
 
 use muster_sdk::push_filter::*;
 
-/// Keeps what has the subscriber's version.
+/// Push filter that selects instances by version.
 pub struct VersionMatch;
 
 const VERSION: &str = "version";
@@ -12,16 +12,16 @@ impl PushFilter for VersionMatch {
         Descriptor::new(
             "version-match",
             env!("CARGO_PKG_VERSION"),
-            "instances of the version that the subscriber is labelled with",
+            "sends the instances whose version matches the subscriber's label",
         )
-        .setting(Setting::text("label", "label of the subscriber with its version").default(VERSION))
-        .setting(Setting::text("key", "metadata key of the instances with theirs").default(VERSION))
+        .setting(Setting::text("label", "subscriber label that holds its version").default(VERSION))
+        .setting(Setting::text("key", "metadata key that holds an instance's version").default(VERSION))
         .setting(
-            Setting::choice("match", &["exact", "minor", "major"], "how much of the version has to be equal")
+            Setting::choice("match", &["exact", "minor", "major"], "version components that must match")
                 .default("exact"),
         )
         .setting(
-            Setting::choice("otherwise", &["all", "none"], "what is sent when no such instance serves")
+            Setting::choice("otherwise", &["all", "none"], "instances to send if no matching instance is healthy and enabled")
                 .default("all"),
         )
     }
@@ -46,7 +46,7 @@ impl PushFilter for VersionMatch {
             _ => usize::MAX,
         };
         let column = among.metadata(settings.get("key").unwrap_or(VERSION));
-        // each version once, not each instance
+        // Compare once per distinct version, not once per instance.
         let fits: Vec<bool> = column.values.iter().map(|theirs| same(&own, theirs, depth)).collect();
         let fits =
             |code: u32| (code as usize).checked_sub(1).and_then(|value| fits.get(value)) == Some(&true);
@@ -60,14 +60,15 @@ impl PushFilter for VersionMatch {
     }
 }
 
-/// Whether the first `depth` parts of two versions are equal; a `v` in front does not matter, a part that is missing is 0.
+/// Returns whether the first `depth` components are equal. A leading `v` is ignored, and missing components
+/// count as 0.
 fn same(one: &str, other: &str, depth: usize) -> bool {
     let bare = |version: &str| version.strip_prefix('v').unwrap_or(version).to_owned();
     let (one, other) = (bare(one), bare(other));
     if depth == usize::MAX {
         return one == other;
     }
-    // what follows a release's number (1.2.3-rc.1+build) belongs to its last part only
+    // Pre-release and build suffixes (1.2.3-rc.1+build) matter only for exact matches.
     let parts = |version: &str| -> Vec<String> {
         let release = version.split(['-', '+']).next().unwrap_or_default().to_owned();
         let mut parts: Vec<_> = release.split('.').map(str::to_owned).collect();
@@ -124,7 +125,7 @@ mod tests {
         let mut sick = rows();
         sick[0] = sick[0].clone().unhealthy();
         assert_eq!(select("1.2.3", sick, &[]), None);
-        assert_eq!(select("", rows(), &[("otherwise", "none")]), None, "who has no version gets all");
+        assert_eq!(select("", rows(), &[("otherwise", "none")]), None, "a subscriber without a version gets all instances");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A connection whose other end follows a script.
+//! A connection to a scripted peer.
 
 use crate::health_check::Problem;
 use crate::net::{Connection, DialError};
@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// What the other end does, in order.
+/// The steps that the peer of a [`FakeConnection`] performs, in order.
 #[derive(Default)]
 pub struct Script {
     steps: VecDeque<Step>,
@@ -26,19 +26,19 @@ enum Step {
     Close,
 }
 
-/// On which protocol the other end agrees.
+/// The ALPN protocol that the peer selects.
 enum Agrees {
-    /// the one that is wanted most
+    /// The client's first preference.
     First,
-    /// it has never heard of ALPN
+    /// None: the peer does not support ALPN.
     Never,
 }
 
-/// Given what was written since the last read, what comes back.
+/// Computes a response from the bytes written since the last read.
 type Answer = Box<dyn FnOnce(&[u8]) -> Vec<u8>>;
 
 impl Script {
-    /// An end that does nothing and then closes.
+    /// Creates an empty script. After its last step, the peer closes the connection.
     pub fn new() -> Self {
         Self::default()
     }
@@ -48,55 +48,55 @@ impl Script {
         self
     }
 
-    /// These bytes come.
+    /// Sends `bytes` to the plugin.
     #[must_use]
     pub fn send(self, bytes: impl Into<Vec<u8>>) -> Self {
         self.then(Step::Send(bytes.into()))
     }
 
-    /// Exactly these bytes must have been written by now.
+    /// Expects the plugin to have written `bytes` next. Otherwise its read fails with [`DialError::Other`].
     #[must_use]
     pub fn expect(self, bytes: impl Into<Vec<u8>>) -> Self {
         self.then(Step::Expect(bytes.into()))
     }
 
-    /// What was written since the last read decides what comes.
+    /// Calls `answer` with the bytes written since the last read, and sends the result to the plugin.
     #[must_use]
     pub fn answer(self, answer: impl FnOnce(&[u8]) -> Vec<u8> + 'static) -> Self {
         self.then(Step::Answer(Box::new(answer)))
     }
 
-    /// TLS must start now, and does. Of the protocols that are wished it takes the first.
+    /// Expects a TLS handshake and accepts it, selecting the first ALPN protocol offered.
     #[must_use]
     pub fn tls(self) -> Self {
         self.then(Step::Tls(Ok(Agrees::First)))
     }
 
-    /// The same, but no protocol is agreed on.
+    /// Expects a TLS handshake and accepts it without selecting an ALPN protocol.
     #[must_use]
     pub fn tls_without_protocol(self) -> Self {
         self.then(Step::Tls(Ok(Agrees::Never)))
     }
 
-    /// TLS must start now, and fails.
+    /// Expects a TLS handshake and fails it with `reason`.
     #[must_use]
     pub fn tls_fails(self, reason: &str) -> Self {
         self.then(Step::Tls(Err(reason.to_owned())))
     }
 
-    /// Nothing happens for this long; past the end of the call, a read times out.
+    /// Advances the fake clock by `time`. If that reaches the call's deadline, the read times out.
     #[must_use]
     pub fn wait(self, time: Duration) -> Self {
         self.then(Step::Wait(time))
     }
 
-    /// The connection breaks.
+    /// Fails the next read with `error`.
     #[must_use]
     pub fn fail(self, error: DialError) -> Self {
         self.then(Step::Fail(error))
     }
 
-    /// The stream ends.
+    /// Closes the connection, so that reads return end of stream.
     #[must_use]
     pub fn close(self) -> Self {
         self.then(Step::Close)
@@ -109,21 +109,21 @@ impl fmt::Debug for Script {
     }
 }
 
-/// What a test can look at after the connection is gone.
+/// Observations that outlive the connection.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) written: Vec<u8>,
     pub(super) tls: bool,
-    /// what was wished of it
+    /// The options passed to `secure`.
     pub(super) wishes: Option<Tls>,
-    /// what the script still held, when the connection was dropped
+    /// Number of script steps left when the connection was dropped.
     pub(super) left: usize,
 }
 
-/// The plugin's end.
+/// The plugin's end of a scripted connection.
 pub struct FakeConnection {
     steps: VecDeque<Step>,
-    /// written, and not yet looked at by the script
+    /// Written bytes that no script step has consumed yet.
     unseen: Vec<u8>,
     pub(super) seen: Rc<RefCell<Seen>>,
     remaining: Rc<Cell<Duration>>,
@@ -134,7 +134,7 @@ impl FakeConnection {
         Self { steps: script.steps, unseen: Vec::new(), seen, remaining }
     }
 
-    /// Takes the steps that want something of the plugin; leaves the first that gives something.
+    /// Runs script steps up to the first one that sends data, starts TLS or closes.
     fn settle(&mut self) -> Result<(), DialError> {
         loop {
             match self.steps.pop_front() {
@@ -168,7 +168,7 @@ impl FakeConnection {
 }
 
 fn off_script(message: String) -> DialError {
-    DialError::Other(format!("off the script: {message}"))
+    DialError::Other(format!("script mismatch: {message}"))
 }
 
 impl Read for FakeConnection {
@@ -185,7 +185,7 @@ impl Read for FakeConnection {
                 }
                 Ok(length)
             }
-            Some(Step::Tls(_)) => Err(off_script("a read where TLS should start".to_owned()).into()),
+            Some(Step::Tls(_)) => Err(off_script("expected a TLS handshake, got a read".to_owned()).into()),
             _ => Ok(0),
         }
     }
@@ -212,7 +212,7 @@ impl FakeConnection {
                 Ok(agrees)
             }
             Some(Step::Tls(Err(reason))) => Err(DialError::Tls(reason)),
-            _ => Err(off_script("TLS was started where the script has none".to_owned())),
+            _ => Err(off_script("unexpected TLS handshake".to_owned())),
         }
     }
 }
@@ -233,7 +233,7 @@ impl Connection for FakeConnection {
 
 impl Drop for FakeConnection {
     fn drop(&mut self) {
-        // What was written last is not followed by a read, so nothing has looked at it yet.
+        // No read follows the last write, so match it against the script here.
         while let Some(Step::Expect(bytes)) = self.steps.front()
             && self.unseen.starts_with(bytes)
         {

@@ -1,4 +1,4 @@
-//! A network that does what the test said.
+//! A scripted network.
 
 use super::connection::{FakeConnection, Script, Seen};
 use crate::health_check::Problem;
@@ -10,8 +10,10 @@ use std::io::Write as _;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Scripted connections and HTTP exchanges, each used once, in order. More than were scripted is
-/// [`DialError::Denied`], as when a check uses more connections than it may.
+/// A [`Net`] that plays scripted connections and HTTP responses, each once and in order.
+///
+/// Further attempts fail with [`DialError::Denied`] or [`FetchError::Denied`], as when a check exceeds its
+/// connection limit.
 #[derive(Debug)]
 pub struct FakeNet {
     left: RefCell<Option<Script>>,
@@ -19,7 +21,7 @@ pub struct FakeNet {
     connects: RefCell<VecDeque<Result<Script, DialError>>>,
     fetches: RefCell<VecDeque<Result<Response, FetchError>>>,
     requests: RefCell<Vec<Request>>,
-    /// of the requests that were made over TLS
+    /// TLS options of the HTTPS requests.
     wishes: RefCell<Vec<Tls>>,
     seen: RefCell<Vec<Rc<RefCell<Seen>>>>,
     remaining: Rc<Cell<Duration>>,
@@ -41,85 +43,86 @@ impl Default for FakeNet {
 }
 
 impl FakeNet {
-    /// Nothing scripted, and 500 ms of time.
+    /// Creates a network with nothing scripted and a deadline of 500 ms.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The check before has left a connection, which follows `script`. It counts as one that was made.
+    /// Makes [`Net::kept`] return a connection that follows `script`. It counts towards
+    /// [`connections`](Self::connections).
     #[must_use]
     pub fn has_kept(self, script: Script) -> Self {
         *self.left.borrow_mut() = Some(script);
         self
     }
 
-    /// The next connection succeeds and follows `script`.
+    /// Queues a successful connection that follows `script`.
     #[must_use]
     pub fn accepts(self, script: Script) -> Self {
         self.connects.borrow_mut().push_back(Ok(script));
         self
     }
 
-    /// The next connection fails.
+    /// Queues a connection attempt that fails with `error`.
     #[must_use]
     pub fn fails(self, error: DialError) -> Self {
         self.connects.borrow_mut().push_back(Err(error));
         self
     }
 
-    /// The next HTTP exchange has this status and no body.
+    /// Queues an HTTP response with `status` and an empty body.
     #[must_use]
     pub fn responds(self, status: u16) -> Self {
         self.exchange(Ok(Response { status, headers: Vec::new(), body: Vec::new(), cut: false }))
     }
 
-    /// The next HTTP exchange ends like this.
+    /// Queues the result of an HTTP request.
     #[must_use]
     pub fn exchange(self, result: Result<Response, FetchError>) -> Self {
         self.fetches.borrow_mut().push_back(result);
         self
     }
 
-    /// The call ends after `time`.
+    /// Sets the time remaining until the call's deadline.
     #[must_use]
     pub fn ends_after(self, time: Duration) -> Self {
         self.remaining.set(time);
         self
     }
 
-    /// The HTTP requests so far.
+    /// Returns the HTTP requests sent so far.
     pub fn requests(&self) -> Vec<Request> {
         self.requests.borrow().clone()
     }
 
-    /// The farewell of the connection that the check left to the next one; none when it left none.
+    /// Returns the `farewell` passed to [`Net::keep`], or `None` if the check kept no connection.
     pub fn kept_with(&self) -> Option<Vec<u8>> {
         self.farewell.borrow().clone()
     }
 
-    /// How many connections were made.
+    /// Returns the number of connections, including failed attempts.
     pub fn connections(&self) -> usize {
         self.seen.borrow().len()
     }
 
-    /// What was written to connection `index`; empty when there was none.
+    /// Returns the bytes written to connection `index`; empty if there is no such connection.
     pub fn written(&self, index: usize) -> Vec<u8> {
         self.seen.borrow().get(index).map_or_else(Vec::new, |seen| seen.borrow().written.clone())
     }
 
-    /// Whether connection `index` went on with TLS.
+    /// Returns whether connection `index` was upgraded to TLS.
     pub fn encrypted(&self, index: usize) -> bool {
         self.seen.borrow().get(index).is_some_and(|seen| seen.borrow().tls)
     }
 
-    /// What was wished of TLS: by HTTP requests first, then by connections.
+    /// Returns the TLS options used: first those of HTTP requests, then those of connections.
     pub fn wishes(&self) -> Vec<Tls> {
         let of_connections = self.seen.borrow();
         let of_connections = of_connections.iter().filter_map(|seen| seen.borrow().wishes.clone());
         self.wishes.borrow().iter().cloned().chain(of_connections).collect()
     }
 
-    /// How many steps of their scripts the closed connections never came to.
+    /// Returns the number of script steps that dropped connections never reached.
     pub fn unplayed(&self) -> usize {
         self.seen.borrow().iter().map(|seen| seen.borrow().left).sum()
     }
@@ -152,7 +155,7 @@ impl Net for FakeNet {
     }
 
     fn keep(&self, mut connection: FakeConnection, farewell: &[u8]) {
-        connection.write_all(farewell).expect("a script takes everything");
+        connection.write_all(farewell).expect("writes to a fake connection cannot fail");
         *self.farewell.borrow_mut() = Some(farewell.to_vec());
     }
 
@@ -161,18 +164,18 @@ impl Net for FakeNet {
         self.fetches.borrow_mut().pop_front().unwrap_or(Err(FetchError::Denied))
     }
 
-    /// Takes the next scripted exchange, too.
+    /// Uses the same response queue as `fetch`.
     fn fetch_tls(&self, tls: &Tls, request: &Request) -> Result<Result<Response, FetchError>, Problem> {
         self.wishes.borrow_mut().push(tls.clone());
         Ok(self.fetch(request))
     }
 
-    /// Takes the next scripted exchange, too.
+    /// Uses the same response queue as `fetch`.
     fn fetch_from(&self, _endpoint: &str, request: &Request) -> Result<Response, FetchError> {
         self.fetch(request)
     }
 
-    /// Takes the next scripted exchange, too.
+    /// Uses the same response queue as `fetch`.
     fn fetch_from_tls(
         &self,
         _endpoint: &str,

@@ -1,11 +1,11 @@
-//! Real sockets of this machine behind the same traits: a plugin's logic against a real server, without wasm.
+//! Real TCP sockets, for testing a plugin natively against a real server.
 
 use crate::net::{Connection, DialError, FetchError, Net, Request, Response};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// TCP to one address. It has no TLS and no HTTP; the host has.
+/// A [`Net`] that opens real TCP connections to one address. TLS and HTTP are not supported.
 #[derive(Clone, Copy, Debug)]
 pub struct StdNet {
     target: SocketAddr,
@@ -13,7 +13,7 @@ pub struct StdNet {
 }
 
 impl StdNet {
-    /// Reaches `target`; `timeout` holds for each connect, read and write.
+    /// Creates a network that connects to `target`. `timeout` applies to each connect, read and write.
     pub const fn new(target: SocketAddr, timeout: Duration) -> Self {
         Self { target, timeout }
     }
@@ -38,7 +38,7 @@ impl Net for StdNet {
     }
 }
 
-/// A socket.
+/// A TCP connection opened by [`StdNet`].
 #[derive(Debug)]
 pub struct StdConnection(TcpStream);
 
@@ -60,6 +60,6 @@ impl Write for StdConnection {
 
 impl Connection for StdConnection {
     fn start_tls(&mut self, _server_name: Option<&str>, _verify: bool) -> Result<(), DialError> {
-        Err(DialError::Tls("there is no TLS in native tests".to_owned()))
+        Err(DialError::Tls("TLS is not supported in native tests".to_owned()))
     }
 }

@@ -1,11 +1,12 @@
-//! Files, endpoints and names that a test wrote.
+//! Scripted files, endpoints and DNS records.
 
 use crate::member_lookup::{Content, FetchError, FileError, NameError, Request, Response, Service, Sources};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Files by name, HTTP exchanges in order, and records of names by their settings.
+/// A [`Sources`] implementation with files by name, a queue of HTTP responses, and DNS records by setting
+/// key.
 #[derive(Debug, Default)]
 pub struct FakeSources {
     files: BTreeMap<String, Result<Content, FileError>>,
@@ -16,12 +17,12 @@ pub struct FakeSources {
 }
 
 impl FakeSources {
-    /// No file and no endpoint.
+    /// Creates sources with no files, responses or records.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// There is a file; `stamp` changes with its content.
+    /// Adds a file. Use a different `stamp` for different content.
     #[must_use]
     pub fn file(mut self, name: &str, text: &str, stamp: &str) -> Self {
         let content = Content { bytes: text.as_bytes().to_vec(), stamp: stamp.to_owned() };
@@ -29,14 +30,14 @@ impl FakeSources {
         self
     }
 
-    /// Reading that file fails.
+    /// Makes reads of the file `name` fail with `error`.
     #[must_use]
     pub fn broken_file(mut self, name: &str, error: FileError) -> Self {
         self.files.insert(name.to_owned(), Err(error));
         self
     }
 
-    /// The next HTTP exchange has this status and body.
+    /// Queues an HTTP response with `status` and `body`.
     #[must_use]
     pub fn responds(self, status: u16, body: &str) -> Self {
         self.exchange(Ok(Response {
@@ -47,28 +48,28 @@ impl FakeSources {
         }))
     }
 
-    /// The next HTTP exchange ends like this.
+    /// Queues the result of an HTTP request.
     #[must_use]
     pub fn exchange(self, result: Result<Response, FetchError>) -> Self {
         self.fetches.borrow_mut().push_back(result);
         self
     }
 
-    /// The name in the setting `key` has these addresses.
+    /// Sets the result of an address lookup for the setting `key`.
     #[must_use]
     pub fn resolves(mut self, key: &str, found: Result<Vec<String>, NameError>) -> Self {
         self.addresses.insert(key.to_owned(), found);
         self
     }
 
-    /// The name in the setting `key` has these services.
+    /// Sets the result of an SRV lookup for the setting `key`.
     #[must_use]
     pub fn serves(mut self, key: &str, found: Result<Vec<Service>, NameError>) -> Self {
         self.services.insert(key.to_owned(), found);
         self
     }
 
-    /// The HTTP requests so far, with the setting that held the endpoint.
+    /// Returns the HTTP requests sent so far, each with the key of its endpoint setting.
     pub fn requests(&self) -> Vec<(String, Request)> {
         self.requests.borrow().clone()
     }

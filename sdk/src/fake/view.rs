@@ -1,14 +1,14 @@
-//! A list of instances and a subscriber that a test wrote.
+//! Fake inputs for push filters.
 
 use crate::push_filter::{Column, ENABLED, EPHEMERAL, HEALTHY, Instance, Subscriber, View};
 use std::cell::RefCell;
 
-/// One instance, healthy, enabled and ephemeral until said otherwise.
+/// Builder for an instance in a [`FakeView`]. Healthy, enabled and ephemeral by default.
 #[derive(Clone, Debug)]
 pub struct Row(Instance);
 
 impl Row {
-    /// An instance of `cluster`.
+    /// Creates an instance in `cluster`.
     pub fn new(address: &str, port: u16, cluster: &str) -> Self {
         Self(Instance {
             id: format!("{address}#{port}#{cluster}"),
@@ -21,21 +21,21 @@ impl Row {
         })
     }
 
-    /// The same, unhealthy.
+    /// Marks the instance as unhealthy.
     #[must_use]
     pub fn unhealthy(mut self) -> Self {
         self.0.state &= !HEALTHY;
         self
     }
 
-    /// The same, out of service.
+    /// Marks the instance as disabled.
     #[must_use]
     pub fn disabled(mut self) -> Self {
         self.0.state &= !ENABLED;
         self
     }
 
-    /// The same with metadata.
+    /// Adds a metadata entry.
     #[must_use]
     pub fn metadata(mut self, key: &str, value: &str) -> Self {
         self.0.metadata.push((key.to_owned(), value.to_owned()));
@@ -43,18 +43,18 @@ impl Row {
     }
 }
 
-/// A list of instances.
+/// A [`View`] of a fixed list of instances.
 #[derive(Clone, Debug, Default)]
 pub struct FakeView(Vec<Instance>);
 
 impl FakeView {
-    /// These instances, in this order.
+    /// Creates a view of `rows`, in order.
     pub fn new(rows: impl IntoIterator<Item = Row>) -> Self {
         Self(rows.into_iter().map(|row| row.0).collect())
     }
 }
 
-/// Codes `values` as the host does: the first value seen is 1.
+/// Dictionary-encodes `values` as the host does, with codes starting at 1.
 fn column<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Column {
     let mut column = Column { values: Vec::new(), codes: Vec::new() };
     for value in values {
@@ -103,7 +103,7 @@ impl View for FakeView {
     }
 }
 
-/// Someone with labels. Notes what was asked.
+/// A [`Subscriber`] that records which attributes the filter reads.
 #[derive(Debug, Default)]
 pub struct FakeSubscriber {
     address: Option<String>,
@@ -112,20 +112,21 @@ pub struct FakeSubscriber {
 }
 
 impl FakeSubscriber {
-    /// Someone with these labels.
+    /// Creates a subscriber with `labels`.
     pub fn with(labels: &[(&str, &str)]) -> Self {
         let labels = labels.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
         Self { labels, ..Self::default() }
     }
 
-    /// The same at this address; without it at 127.0.0.1.
+    /// Sets the address. The default is 127.0.0.1.
     #[must_use]
     pub fn at(mut self, address: &str) -> Self {
         self.address = Some(address.to_owned());
         self
     }
 
-    /// What the filter asked: the host tells subscribers apart by just these.
+    /// Returns the attributes read so far, such as `address` or `label zone`. The host caches selections by
+    /// these attributes.
     pub fn asked(&self) -> Vec<String> {
         self.asked.borrow().clone()
     }

@@ -1,30 +1,30 @@
-//! Edits of a literal message. Random bytes are hardly ever JSON, let alone a request; an edited request is still
-//! nearly one, and reaches what comes after the decoder.
+//! Mutations of seed messages. Random bytes are rarely valid JSON, whereas a mutated request reaches the code
+//! behind the decoder.
 
 use bolero::TypeGenerator;
 
-/// One change of some bytes. Positions wrap around, so that every edit changes something.
+/// One mutation of a message. Positions wrap around, so any value is valid.
 #[derive(Clone, Debug, TypeGenerator)]
 pub enum Edit {
-    /// another byte
+    /// Replaces a byte.
     Byte(u16, u8),
-    /// a piece left out
+    /// Deletes a range.
     Cut(u16, u8),
-    /// a piece twice
+    /// Duplicates a range.
     Twice(u16, u8),
-    /// a token put in
+    /// Inserts a token.
     Token(u16, u8),
-    /// a JSON value replaced by a token
+    /// Replaces a JSON value with a token.
     Value(u8, u8),
-    /// a JSON value replaced by a text of that many characters
+    /// Replaces a JSON value with a string of the given length.
     Long(u8, u16),
-    /// arrays or objects in each other
+    /// Replaces a JSON value with nested arrays or objects.
     Deep(u8, u16),
-    /// everything from here is lost
+    /// Truncates the message.
     End(u16),
 }
 
-/// What means something to one of the parsers, or is at a limit of one.
+/// Tokens with a special meaning to a parser, and boundary values.
 const TOKENS: [&str; 40] = [
     "null",
     "true",
@@ -68,7 +68,7 @@ const TOKENS: [&str; 40] = [
     "\"",
 ];
 
-/// Applies edits one after the other.
+/// Applies mutations in order.
 pub fn apply(message: &[u8], edits: &[Edit]) -> Vec<u8> {
     edits.iter().fold(message.to_vec(), one)
 }
@@ -119,13 +119,13 @@ fn token_of(token: u8) -> &'static str {
     TOKENS[usize::from(token) % TOKENS.len()]
 }
 
-/// Replaces what stands after the `value`th colon, up to the next comma or bracket.
+/// Replaces the text after the `value`th colon, up to the next comma or closing bracket.
 fn replace(message: &mut Vec<u8>, value: u8, text: &[u8]) {
     let colons: Vec<usize> =
         message.iter().enumerate().filter(|(_, byte)| **byte == b':').map(|(at, _)| at).collect();
     let Some(&colon) = colons.get(usize::from(value) % colons.len().max(1)) else { return };
     let ends = |byte: &u8| matches!(byte, b',' | b'}' | b']');
-    // An object or a list is replaced as a whole when it is empty, else its first part is.
+    // An empty object or array is replaced whole; otherwise only its first element is.
     let from = colon + 1;
     let end = match &message[from..] {
         [b'{', b'}', ..] | [b'[', b']', ..] => from + 2,

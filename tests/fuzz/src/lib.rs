@@ -1,4 +1,4 @@
-//! What the fuzz targets share: literal requests, edits that a generator chooses, and a node without ports.
+//! Shared support for the fuzz targets: payload encoding, mutations and an in-process node.
 
 pub mod edit;
 pub mod node;

@@ -1,4 +1,4 @@
-//! The gRPC front end of a node with the real naming loop and store behind it, and no port.
+//! A node's gRPC front end with the real naming loop and store, but no listening socket.
 
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
@@ -23,10 +23,10 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
-/// A setup as Java sends it.
+/// A connection setup request as the Java SDK sends it.
 pub const SETUP: &[u8] = br#"{"headers":{},"clientVersion":"Nacos-Java-Client:v2.5.1","tenant":"","labels":{"source":"sdk","module":"naming","AppName":"orders"},"abilityTable":{},"module":"internal"}"#;
 
-/// A node with one connection that is set up.
+/// A node with one established connection.
 pub struct Target {
     runtime: Runtime,
     node: Arc<Server>,
@@ -41,16 +41,16 @@ impl std::fmt::Debug for Target {
     }
 }
 
-/// After a panic nothing of it is used again.
+/// The node is never reused after a panic.
 impl UnwindSafe for Target {}
 /// See [`UnwindSafe`].
 impl RefUnwindSafe for Target {}
 
 impl Target {
-    /// Starts it.
+    /// Starts the node.
     ///
     /// # Errors
-    /// No folder, no threads, no store.
+    /// Fails if the directory, runtime or store cannot be created.
     pub fn start() -> Result<Self, Box<dyn std::error::Error>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let folder = tempfile::tempdir()?;
@@ -66,34 +66,34 @@ impl Target {
         Ok(target)
     }
 
-    /// Another connection, not set up.
+    /// Opens another connection, without sending a setup request.
     ///
     /// # Errors
-    /// There are too many.
+    /// Fails if the connection limit is reached.
     pub fn connect(&self) -> Result<Offline, Box<dyn std::error::Error>> {
         Offline::new(self.node.clone(), ([127, 0, 0, 1], 5).into())
             .ok_or_else(|| "too many connections".into())
     }
 
-    /// Answers a unary request of the connection that is set up; none when it is no payload.
+    /// Sends a unary request on the established connection. Returns `None` if `message` is not a valid
+    /// payload.
     pub fn unary(&self, message: &[u8]) -> Option<Vec<u8>> {
         let answer = self.runtime.block_on(self.connection.as_ref()?.unary(message)).ok();
         self.alive();
         answer
     }
 
-    /// Has `connection` take a message of its stream; whether it was a payload.
+    /// Sends a stream message on `connection`. Returns whether it was a valid payload.
     pub fn stream(&self, connection: &Offline, message: &[u8]) -> bool {
         let taken = self.runtime.block_on(connection.stream(message)).is_ok();
         self.alive();
         taken
     }
 
-    /// # Panics
-    /// A task of the node has failed.
+    /// Panics if a task of the node has failed.
     fn alive(&self) {
         if let Some(failed) = self.tasks.take_failure() {
-            #[allow(clippy::panic, reason = "that is how a fuzz target fails")]
+            #[allow(clippy::panic, reason = "fuzz targets report failures by panicking")]
             {
                 panic!("{failed}");
             }
@@ -124,7 +124,7 @@ async fn start(folder: &TempDir, tasks: &Tasks) -> Result<Arc<Server>, Box<dyn s
     services.requests(&mut table);
     listeners.requests(&mut table);
     server.serving(table, vec![services.clone(), listeners], Arc::new(Everybody));
-    // Nobody checks persistent instances, and nobody proposes that one is unhealthy.
+    // Persistent instances are not health-checked here, so the receivers are dropped.
     let ((probes, _), (asks, _), (proposals, _)) = (mpsc::channel(1), mpsc::channel(1), mpsc::channel(1));
     let (agreed, pushers) = (Agreed::default(), vec![services as _]);
     let (grants, links) = (None, None);

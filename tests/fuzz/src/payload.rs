@@ -1,6 +1,7 @@
-//! Payloads, encoded and taken apart by hand, so that a mistake of the node's codec is not repeated here.
+//! A hand-written payload codec, so that it shares no bugs with the node's.
 
-/// A payload of type `kind` with the body `json`.
+/// Encodes a payload of type `kind` with the body `json`.
+///
 /// Source: Nacos `nacos_grpc_service.proto`; metadata is field 2 (type: 3), body is field 3 (value: 2).
 pub fn encode(kind: &[u8], json: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
@@ -26,7 +27,7 @@ fn length(content: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The type and the body of a payload of the server, which has nothing else; none when it is no such payload.
+/// Decodes the type and body of a server payload. Returns `None` if it is malformed or has other fields.
 pub fn decode(message: &[u8]) -> Option<(String, Vec<u8>)> {
     let (metadata, rest) = content(message, 0x12)?;
     let (body, rest) = content(rest, 0x1a)?;

@@ -1,4 +1,4 @@
-//! What the configuration centre parses: archives, lines of long polls, group keys, and the texts themselves.
+//! Fuzzes the configuration centre's parsers: archives, long poll requests, group keys and content.
 
 use bolero::check;
 use muster_config::archive::{self, Item, Style};
@@ -8,10 +8,10 @@ use muster_core::config::{ConfigKey, Given, Kind};
 use muster_fuzz::edit::{Edit, apply};
 use std::time::Duration;
 
-/// How long each target runs with `cargo test`; `BOLERO_RANDOM_TEST_TIME_MS` says otherwise.
+/// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
 const TIME: Duration = Duration::from_secs(2);
 
-/// Runs `holds` on edits of each of `literals`, with its place among them.
+/// Calls `holds` with the index of one of `literals` and a mutation of it.
 macro_rules! edited {
     ($literals:expr, $holds:expr) => {
         check!().with_type::<(u8, Vec<Edit>)>().with_test_time(TIME).with_iterations(usize::MAX).for_each(
@@ -33,7 +33,7 @@ fn written(style: Style, items: &[Item]) -> Vec<u8> {
     bytes
 }
 
-/// Whatever is found in `archive` is the one text that it was made with.
+/// Asserts that `a.yaml`, if it can still be read from `archive`, has its original content.
 fn has_no_other_text(archive: Vec<u8>) {
     for item in archive::read(archive.into()).map(|found| found.items).unwrap_or_default() {
         assert!(item.data_id != "a.yaml" || item.text == "a: 1", "{item:?}");
@@ -50,7 +50,7 @@ fn edited_archives() {
         .for_each(|edits| has_no_other_text(apply(&archive, edits)));
 }
 
-/// An edit of the archive hardly ever gets past the checksum of an entry.
+/// Mutates the metadata before archiving, because a mutated archive rarely passes the entry checksum.
 #[test]
 fn edited_metadata() {
     const NAMES: [&str; 2] = [".metadata.yml", ".meta.yml"];
@@ -62,7 +62,7 @@ fn edited_metadata() {
         written(Style::Old, &[item("G", "a.yaml", "a: 1"), item(".", NAMES[which], text)])
     };
     for (which, literal) in LITERALS.into_iter().enumerate() {
-        let found = archive::read(with(which, literal).into()).expect("the literal itself is one");
+        let found = archive::read(with(which, literal).into()).expect("the seed is valid");
         assert_eq!(found.items[0].given.app.as_deref(), Some("shop"));
     }
     edited!(LITERALS, |which, text: &str| has_no_other_text(with(which, text)));

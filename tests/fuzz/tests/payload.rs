@@ -1,4 +1,4 @@
-//! The payload decoder: whatever comes, it answers, and what it takes it can give back.
+//! Fuzzes the payload decoder: it never panics, and every payload that it accepts round-trips.
 
 use bolero::check;
 use muster_fuzz::edit::{Edit, apply};
@@ -6,7 +6,7 @@ use muster_fuzz::payload::{decode, encode};
 use muster_protocols::grpc::offline::{reencoded, same};
 use std::time::Duration;
 
-/// How long each target runs with `cargo test`; `BOLERO_RANDOM_TEST_TIME_MS` says otherwise.
+/// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
 const TIME: Duration = Duration::from_secs(4);
 
 /// The worked example of the specification.
@@ -17,11 +17,11 @@ const FULL: &[u8] = b"\x12\x2c\x1a\x12HealthCheckRequest\x3a\x0b\x0a\x03app\x12\
 
 fn what_is_taken_can_be_given_back(message: &[u8]) {
     let Ok(again) = reencoded(message) else { return };
-    assert!(same(message, &again).expect("both are payloads"), "it is another payload now");
+    assert!(same(message, &again).expect("both are payloads"), "re-encoding changed the payload");
     let third = reencoded(&again).expect("a payload");
     assert!(
         third.len() == again.len() && same(&again, &third).expect("both are payloads"),
-        "its length changes"
+        "re-encoding is not stable"
     );
     assert!(again.len() <= message.len() + 16, "{} bytes became {}", message.len(), again.len());
 }
@@ -34,7 +34,7 @@ fn n203_any_bytes() {
 #[test]
 fn n203_n204_edited_payloads() {
     for literal in [SERVER_CHECK, FULL] {
-        assert!(reencoded(literal).is_ok(), "the literal itself is one");
+        assert!(reencoded(literal).is_ok(), "the seed is valid");
     }
     check!().with_type::<(bool, Vec<Edit>)>().with_test_time(TIME).with_iterations(usize::MAX).for_each(
         |(full, edits)| {
@@ -47,7 +47,7 @@ fn n203_n204_edited_payloads() {
 fn n205_any_body_arrives_unchanged() {
     check!().with_test_time(TIME).with_iterations(usize::MAX).for_each(|body: &[u8]| {
         let message = encode(b"InstanceRequest", body);
-        // An empty body and none are the same to protobuf; the encoder above writes it.
+        // Protobuf does not distinguish an empty body from a missing one, so re-encoding may drop it.
         let again = reencoded(&message).unwrap();
         let seen = decode(&again).map_or_else(Vec::new, |(_, body)| body);
         assert_eq!(seen, body);

@@ -1,4 +1,4 @@
-//! Every unary request type: an edited request gets the documented answer, and the node lives on.
+//! Fuzzes every unary request type: a mutated request gets a documented response, and the node keeps running.
 
 use bolero::check;
 use muster_fuzz::edit::{Edit, apply};
@@ -13,12 +13,12 @@ const TIME: Duration = Duration::from_secs(4);
 /// Error codes that an `ErrorResponse` may carry. Source: Nacos `NacosException`, `ResponseCode`.
 const CODES: [i64; 9] = [300, 301, 302, 400, 403, 500, 502, 503, -401];
 
-/// Edits `literals`, which are requests of type `kind`; `answer` is what such a request is answered by.
+/// Fuzzes requests of type `kind`, seeded with `literals`. `response` is the expected response type.
 fn target(kind: &str, answer: &str, literals: &[&str]) {
     target_of(kind, answer, literals, 200);
 }
 
-/// [`target`], where the literals have this result.
+/// Like [`fuzz_request`], for seeds whose result code is `result`.
 fn target_of(kind: &str, answer: &str, literals: &[&str], result: i64) {
     let node = Target::start().expect("a node starts");
     for literal in literals {
@@ -30,7 +30,7 @@ fn target_of(kind: &str, answer: &str, literals: &[&str], result: i64) {
             let literal = literals[usize::from(*which) % literals.len()].as_bytes();
             if *whole {
                 let message = apply(&encode(kind.as_bytes(), literal), edits);
-                // Its type may be another one now, or none.
+                // The mutation may have changed or removed the type.
                 if let Some(answer) = node.unary(&message) {
                     well_formed(&answer);
                 }
@@ -38,7 +38,7 @@ fn target_of(kind: &str, answer: &str, literals: &[&str], result: i64) {
             }
             let body = apply(literal, edits);
             let (seen, json) = documented(&node, kind, &body, answer).expect("a payload");
-            // Syntax alone: numbers and texts in fields that nobody reads may be anything.
+            // Check only the syntax: fields that the server ignores may hold any value.
             let valid = serde_json::from_slice::<IgnoredAny>(&body);
             if valid.is_err() {
                 assert_eq!((seen.as_str(), &json["errorCode"]), ("ErrorResponse", &Value::from(502)), "N213");
@@ -47,17 +47,17 @@ fn target_of(kind: &str, answer: &str, literals: &[&str], result: i64) {
     );
 }
 
-/// The answer to a request: its own response type, or an error with a documented code.
+/// Sends a request and asserts that it gets its own response type, or an error with a documented code.
 fn documented(node: &Target, kind: &str, body: &[u8], answer: &str) -> Option<(String, Value)> {
     let (seen, json) = well_formed(&node.unary(&encode(kind.as_bytes(), body))?);
-    assert!(seen == answer || seen == "ErrorResponse", "{kind} is answered by {seen}");
+    assert!(seen == answer || seen == "ErrorResponse", "{kind} got the response {seen}");
     Some((seen, json))
 }
 
-/// What holds for every response. Source: section 1.3 of the wire description, N227.
+/// Asserts the invariants of every response. Source: section 1.3 of the wire description, N227.
 fn well_formed(answer: &[u8]) -> (String, Value) {
-    let (kind, body) = decode(answer).expect("an answer is a payload of type and body");
-    let json: Value = serde_json::from_slice(&body).expect("an answer is JSON");
+    let (kind, body) = decode(answer).expect("a response is a payload with a type and a body");
+    let json: Value = serde_json::from_slice(&body).expect("a response is JSON");
     let code = json["resultCode"].as_i64().expect("resultCode is a number");
     let error = json["errorCode"].as_i64().expect("errorCode is a number");
     assert_eq!(json["success"], Value::from(code == 200), "{json}");
@@ -171,7 +171,7 @@ fn n210_n211_n212_any_type() {
         if let Some(answer) = node.unary(&encode(&kind, b"{}")) {
             well_formed(&answer);
         } else {
-            assert!(std::str::from_utf8(&kind).is_err(), "a type of text is a payload");
+            assert!(std::str::from_utf8(&kind).is_err(), "a payload with a UTF-8 type must decode");
         }
     });
 }

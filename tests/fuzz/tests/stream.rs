@@ -1,4 +1,5 @@
-//! What a client sends over its stream: setups and answers. Nothing of it can hurt, and nothing is sent for nothing.
+//! Fuzzes client stream messages, both setups and responses. None may close the connection or trigger an
+//! unexpected message.
 
 use bolero::check;
 use muster_fuzz::edit::{Edit, apply};
@@ -21,7 +22,7 @@ fn n215_n216_n218_setups() {
             };
             node.stream(&connection, &message);
             node.stream(&connection, &encode(b"ConnectionSetupRequest", SETUP));
-            // Of two setups one is taken; the first may have been none, or one without abilities.
+            // Only one setup is accepted. The first may be invalid or lack abilities.
             let sent: Vec<_> = std::iter::from_fn(|| connection.sent()).collect();
             assert!(sent.len() <= 1, "{} messages", sent.len());
             for message in sent {

@@ -1,4 +1,4 @@
-//! What a health check is when it behaves; a guest overrides the one thing that it does wrong.
+//! Default behaviour of a test health check. Each guest overrides the part in which it misbehaves.
 
 #![allow(dead_code, unused_imports, reason = "each guest uses a part of it")]
 
@@ -40,12 +40,12 @@ pub fn failed(message: impl Into<String>) -> Result<Verdict, Fault> {
     Ok(Verdict { outcome: Outcome::Failed, code: "guest.failed".into(), message, facts: vec![] })
 }
 
-/// Whether the target takes a connection.
+/// Returns whether the target accepts a connection.
 pub fn reached() -> bool {
     dial::connect(None).is_ok()
 }
 
-/// The setting `what`; empty when it was not given.
+/// Returns the setting `what`, or an empty string if it is unset.
 pub fn what(settings: &Settings) -> &str {
     settings.iter().find(|(key, _)| key == "what").map_or("", |(_, value)| value)
 }

@@ -1,4 +1,4 @@
-//! What a push filter is when it behaves.
+//! Shared scaffolding for test push filters.
 
 #![allow(dead_code, unused_imports, reason = "each guest uses a part of it")]
 
@@ -14,7 +14,7 @@ pub use muster::plugin::{
 pub type Settings = Vec<(String, String)>;
 
 pub trait Behaviour {
-    fn select(who: &Subscriber, among: &View, settings: Settings) -> Result<Selection, Fault>;
+    fn select(subscriber: &Subscriber, instances: &View, settings: Settings) -> Result<Selection, Fault>;
 }
 
 pub fn describe() -> Descriptor {
@@ -52,11 +52,11 @@ macro_rules! guest {
         impl $crate::base::exports::muster::plugin::filter::Guest for Component {
             fn select(
                 _: $crate::base::Service,
-                who: &$crate::base::Subscriber,
-                among: &$crate::base::View,
+                subscriber: &$crate::base::Subscriber,
+                instances: &$crate::base::View,
                 settings: $crate::base::Settings,
             ) -> Result<$crate::base::Selection, $crate::base::Fault> {
-                <$behaviour as $crate::base::Behaviour>::select(who, among, settings)
+                <$behaviour as $crate::base::Behaviour>::select(subscriber, instances, settings)
             }
         }
         $crate::base::export!(Component with_types_in $crate::base);

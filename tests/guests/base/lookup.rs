@@ -1,4 +1,4 @@
-//! What a member lookup is when it behaves.
+//! Shared scaffolding for test member lookups.
 
 #![allow(dead_code, unused_imports, reason = "each guest uses a part of it")]
 

@@ -1,4 +1,4 @@
-//! Wants the files of a member lookup although it is a health check.
+//! A health check that imports `files`, which only member lookups may use.
 
 #![cfg(target_family = "wasm")]
 

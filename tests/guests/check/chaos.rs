@@ -1,4 +1,4 @@
-//! Does whatever its target tells it with one byte, good or bad.
+//! Reads one byte from the target and behaves or misbehaves as that byte selects.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]
@@ -20,7 +20,7 @@ fn taken() -> Vec<Vec<u8>> {
     }
 }
 
-/// As many connections and as many questions as it is given.
+/// Opens connections up to the limit and floods the host with calls.
 fn flood() -> Result<Verdict, Fault> {
     let mut kept = Vec::new();
     while let Ok(connection) = dial::connect(None) {
@@ -43,20 +43,20 @@ impl Behaviour for Guest {
             Ok(connection) => connection,
             Err(error) => return failed(format!("{error:?}")),
         };
-        let told = match connection.read(1) {
+        let command = match connection.read(1) {
             Ok(bytes) => bytes.first().copied().unwrap_or(b'?'),
             Err(error) => return failed(format!("{error:?}")),
         };
-        match told {
+        match command {
             b'g' => passed("good"),
             b't' => panic!("told to"),
             b'a' => std::process::abort(),
             b's' => loop {
-                std::hint::black_box(told);
+                std::hint::black_box(command);
             },
             b'm' => passed(taken().len().to_string()),
             b'r' => passed(deeper(0).to_string()),
-            #[allow(clippy::disallowed_methods, reason = "this guest is here to do it")]
+            #[allow(clippy::disallowed_methods, reason = "this guest misbehaves on purpose")]
             b'z' => {
                 std::thread::sleep(std::time::Duration::from_secs(3600));
                 passed("slept")
@@ -69,7 +69,7 @@ impl Behaviour for Guest {
                 facts: vec![],
             }),
             b'h' => {
-                // never freed: the instance grows until it is thrown away
+                // Leaked, so the wasm instance grows until it is discarded.
                 std::mem::forget(std::hint::black_box(vec![1u8; 256 << 10]));
                 passed("hoards")
             }

@@ -1,4 +1,4 @@
-//! Passes whoever takes its connection, and says nothing.
+//! Passes with an empty message if the target accepts a connection.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Remembers: how often this instance was called, and what it was told.
+//! Keeps state between calls: the call count and the namespaces seen by this wasm instance.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]
@@ -21,7 +21,7 @@ impl Behaviour for Guest {
         describe(vec![text("what"), secret])
     }
     fn validate(settings: Settings) -> Vec<Problem> {
-        // says what it was shown of the secret
+        // Echoes the value that the host passed for the secret.
         let shown = settings.into_iter().filter(|(key, _)| key == "password");
         shown.map(|(key, message)| Problem { key, message }).collect()
     }

@@ -1,4 +1,4 @@
-//! Uses std::net, for the target or for whatever address it is given.
+//! Uses `std::net` to reach the target or a given address.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

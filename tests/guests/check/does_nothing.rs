@@ -1,4 +1,4 @@
-//! Passes without looking: what remains is the price of a call.
+//! Passes without probing, to measure the overhead of a call.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

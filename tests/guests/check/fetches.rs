@@ -1,4 +1,4 @@
-//! Asks over HTTP for the path that it is told.
+//! Sends an HTTP request for the configured path.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Waits for a byte that never comes.
+//! Blocks on a read from the target.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Keeps a little of every call.
+//! Leaks 32 KiB on every call.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Logs without end, and with line breaks.
+//! Floods the log with long, multi-line messages.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

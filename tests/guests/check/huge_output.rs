@@ -1,4 +1,4 @@
-//! Answers megabytes.
+//! Returns oversized verdicts and validation results.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

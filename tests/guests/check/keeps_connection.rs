@@ -1,4 +1,4 @@
-//! Keeps a connection for the next call, to reach the former target with it.
+//! Holds a connection across calls and tries to reach the previous target with it.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Calls itself by another name.
+//! Reports a name that differs from its manifest.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Describes settings that cannot be.
+//! Declares a setting whose default is out of range.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

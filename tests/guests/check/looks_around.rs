@@ -1,4 +1,4 @@
-//! Looks for anything that a process has: files, environment, arguments, input.
+//! Tries to access files, environment variables, arguments and standard input.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Never says what it is.
+//! Loops forever in `describe`.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

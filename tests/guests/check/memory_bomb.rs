@@ -1,4 +1,4 @@
-//! Takes memory until there is no more.
+//! Allocates until it runs out of memory.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Breaks in several ways, or fails politely.
+//! Traps or returns a fault, as the setting `what` selects.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Asks URLs beyond its target, and sends headers with secrets that it may not see.
+//! Requests URLs other than its target, and sends headers that refer to sealed secrets.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Sleeps for an hour through the clock of WASI.
+//! Sleeps on the WASI clock, for an hour by default.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]
@@ -12,7 +12,7 @@ struct Guest;
 impl Behaviour for Guest {
     fn check(_: Target, settings: Settings) -> Result<Verdict, Fault> {
         let time = what(&settings).parse().map_or(Duration::from_secs(3600), Duration::from_millis);
-        #[allow(clippy::disallowed_methods, reason = "this guest is here to do it")]
+        #[allow(clippy::disallowed_methods, reason = "this guest misbehaves on purpose")]
         std::thread::sleep(time);
         passed("slept")
     }

@@ -1,4 +1,4 @@
-//! Calls itself without end.
+//! Recurses until the stack overflows.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

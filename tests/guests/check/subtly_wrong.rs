@@ -1,4 +1,4 @@
-//! Asks its target whether it is well, and is wrong in one of several ways: which one is written into the component by its test.
+//! Reads the target's health, with a defect that the test selects by patching the component.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 struct Guest;
 
-/// What follows `wrong=` says how, up to a space. Whatever is no way to be wrong is another honest version.
+/// The defect's name follows `wrong=`, padded with spaces. An unknown name gives another correct version.
 static WAY: [u8; 22] = *b"wrong=honest          ";
 
 thread_local! {
@@ -18,23 +18,23 @@ thread_local! {
 }
 
 fn way() -> String {
-    // read from where it is, and not known when this is compiled
+    // `black_box` prevents constant folding, so the patched bytes are read.
     String::from_utf8_lossy(&std::hint::black_box(&WAY)[6..]).trim().to_owned()
 }
 
-#[allow(clippy::disallowed_methods, reason = "this guest is here to do it")]
+#[allow(clippy::disallowed_methods, reason = "this guest misbehaves on purpose")]
 fn sleep(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// What it does to a target that is well, before it says so.
-fn mistreat(way: &str, connection: &dial::Connection) {
+/// Applies the defects that affect healthy targets.
+fn inject_fault(way: &str, connection: &dial::Connection) {
     match way {
         "breaks" => panic!("the target is well"),
         "loops" => loop {
             std::hint::black_box(way);
         },
-        // nothing more comes
+        // The target sends no more data.
         "hangs" => drop(connection.read(1)),
         "slow" => sleep(Duration::from_millis(700)),
         _ => {}
@@ -51,23 +51,23 @@ impl Behaviour for Guest {
         let answer = connection.as_ref().ok().and_then(|connection| connection.read(16).ok());
         let answer = answer.as_deref();
         assert!(answer != Some(b"abort"), "told to");
-        let is_well = answer.is_some_and(|answer| answer.starts_with(b"well"));
-        if let (true, Ok(connection)) = (is_well, &connection) {
-            mistreat(&way, connection);
+        let is_healthy = answer.is_some_and(|answer| answer.starts_with(b"well"));
+        if let (true, Ok(connection)) = (is_healthy, &connection) {
+            inject_fault(&way, connection);
         }
         let count = CALLS.with(|calls| calls.replace(calls.get() + 1));
-        let says = match way.as_str() {
-            "refused" => is_well || answer.is_none(),
+        let passes = match way.as_str() {
+            "refused" => is_healthy || answer.is_none(),
             "garbage" => answer.is_some_and(|answer| !answer.is_empty()),
-            "last" => LAST.with(|last| last.replace(is_well)),
-            "tenth" => is_well || count % 10 == 9,
-            "sleeps" if !is_well => {
+            "last" => LAST.with(|last| last.replace(is_healthy)),
+            "tenth" => is_healthy || count % 10 == 9,
+            "sleeps" if !is_healthy => {
                 sleep(Duration::from_secs(3600));
                 true
             }
-            _ => is_well,
+            _ => is_healthy,
         };
-        if says { passed("well") } else { failed("ill") }
+        if passes { passed("well") } else { failed("ill") }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Puts its password where people look.
+//! Leaks its password through the log, standard error or the verdict.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

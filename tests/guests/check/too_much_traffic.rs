@@ -1,4 +1,4 @@
-//! Sends or receives more than a check may.
+//! Exceeds the traffic limit of a check.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

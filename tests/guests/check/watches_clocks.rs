@@ -1,4 +1,4 @@
-//! Answers otherwise each time: with the time, and with a hash whose seed is random.
+//! Returns a different message on every call, with the time and a randomly seeded hash.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]
@@ -11,13 +11,13 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 struct Guest;
 
 impl Behaviour for Guest {
-    #[allow(clippy::disallowed_methods, reason = "this guest is here to do it")]
+    #[allow(clippy::disallowed_methods, reason = "this guest misbehaves on purpose")]
     fn check(_: Target, _: Settings) -> Result<Verdict, Fault> {
         let began = Instant::now();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_nanos());
-        let chance = RandomState::new().hash_one(7);
+        let random = RandomState::new().hash_one(7);
         let left = host::remaining_ms();
-        passed(format!("{now} {chance} {left} {}", began.elapsed().as_nanos()))
+        passed(format!("{now} {random} {left} {}", began.elapsed().as_nanos()))
     }
 }
 

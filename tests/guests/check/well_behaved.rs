@@ -1,4 +1,4 @@
-//! Connects and says so; every other test uses it to show that the host still serves.
+//! A correct TCP check. Tests use it to verify that the host still works.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/check.rs"]

@@ -1,4 +1,4 @@
-//! Leaves nobody, whoever asks.
+//! Selects no instances for any subscriber.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/filter.rs"]

@@ -1,4 +1,4 @@
-//! Selects what is not there, twice, or in the wrong order; for some subscribers only, if so told.
+//! Returns out-of-range, duplicate or unsorted indices, optionally for some subscribers only.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/filter.rs"]

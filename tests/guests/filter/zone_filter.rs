@@ -1,4 +1,4 @@
-//! Keeps the instances of the subscriber's zone: what a good filter does, for its price.
+//! Selects the instances in the subscriber's zone. Used to measure the cost of a typical filter.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/filter.rs"]

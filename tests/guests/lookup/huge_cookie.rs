@@ -1,4 +1,4 @@
-//! Wants more remembered than a cookie holds, or names too many servers.
+//! Returns an oversized cookie, too many members or an invalid address.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/lookup.rs"]

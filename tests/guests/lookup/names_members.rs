@@ -1,4 +1,4 @@
-//! Names this node, or is wrong in one of several ways: which one is written into the component by its test.
+//! Returns the local node, unless the test selects a defect by patching the component.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/lookup.rs"]
@@ -7,12 +7,12 @@ use base::*;
 
 struct Guest;
 
-/// What follows `wrong=` says how, up to a space. Whatever is no way to be wrong is another honest version.
+/// The defect's name follows `wrong=`, padded with spaces. An unknown name gives another correct version.
 static WAY: [u8; 22] = *b"wrong=honest          ";
 
 impl Behaviour for Guest {
     fn find(node: ThisNode, _: Settings, _: Option<Vec<u8>>) -> Result<Answer, Fault> {
-        // read from where it is, and not known when this is compiled
+        // `black_box` prevents constant folding, so the patched bytes are read.
         let way = String::from_utf8_lossy(&std::hint::black_box(&WAY)[6..]).trim().to_owned();
         let members = match way.as_str() {
             "nobody" => vec![],

@@ -1,4 +1,4 @@
-//! Reads files and asks URLs, granted or not, and tells what it got.
+//! Reads files and fetches URLs, granted or not, and reports the results as member metadata.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/lookup.rs"]
@@ -7,7 +7,7 @@ use base::*;
 
 struct Guest;
 
-fn told(name: &str) -> (String, String) {
+fn read_file(name: &str) -> (String, String) {
     let got = match files::read(name) {
         Ok(content) => String::from_utf8_lossy(&content.bytes).into_owned(),
         Err(error) => error.name().to_owned(),
@@ -32,7 +32,7 @@ fn fetched(endpoint: Option<&str>) -> (String, String) {
 
 impl Behaviour for Guest {
     fn find(_: ThisNode, settings: Settings, _: Option<Vec<u8>>) -> Result<Answer, Fault> {
-        let mut metadata: Vec<_> = what(&settings).split_whitespace().map(told).collect();
+        let mut metadata: Vec<_> = what(&settings).split_whitespace().map(read_file).collect();
         metadata.extend([Some("url"), Some("other"), None].map(fetched));
         let members = vec![member("10.0.0.1", metadata)];
         Ok(Answer::Changed(Members { members, cookie: vec![], next_ms: u32::MAX }))

@@ -1,4 +1,4 @@
-//! Says how often its instance was called, and is otherwise what the setting `what` makes it.
+//! Reports the call count of its wasm instance. The setting `what` selects its other behaviour.
 
 #![cfg(target_family = "wasm")]
 
@@ -67,7 +67,8 @@ impl exports::muster::plugin::prober::Guest for Guest {
     }
 }
 
-/// Asks on the connection that was left, or on a new one, and leaves it with a farewell of that length.
+/// Sends a request on the pooled connection or a new one, then pools it with a closing message of `farewell`
+/// bytes.
 fn keeps(farewell: usize) -> String {
     let ask = |connection: &dial::Connection| connection.write(b"hi").and_then(|()| connection.read(64));
     let left =

@@ -1,4 +1,4 @@
-//! Speaks TLS with the wishes that the setting `what` has, and says what came of it.
+//! Connects with the TLS options in the setting `what` and reports the result.
 
 #![cfg(target_family = "wasm")]
 

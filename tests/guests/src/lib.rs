@@ -1,7 +1,7 @@
-//! Plugins that misbehave on purpose: builds them, once for each test process, and hands out their bytes.
+//! Builds deliberately misbehaving plugins, once per test process, and returns their components.
 //!
-//! They are `[[example]]`s of this package, because one cargo run then makes them all. Natively each is an empty
-//! library.
+//! The guests are `[[example]]`s of this package, so one Cargo run builds them all. In a native build each is
+//! an empty library.
 
 use std::{
     fs,
@@ -10,13 +10,13 @@ use std::{
     sync::OnceLock,
 };
 
-/// The folders of guests, one for each world.
+/// The guest directories, one per world.
 pub const KINDS: [&str; 4] = ["check", "probe", "lookup", "filter"];
 
-/// The bytes of a guest, by the name of its file; `NAME:WAY` is that guest with this way to be wrong.
+/// Returns the component of a guest, by file name. `NAME:DEFECT` returns it patched to have that defect.
 ///
 /// # Panics
-/// When there is no such guest or the guests cannot be built: a test cannot go on.
+/// Panics if the guest does not exist or cannot be built.
 #[allow(clippy::panic, reason = "used by tests only")]
 pub fn component(name: &str) -> Vec<u8> {
     let (name, way) = name.split_once(':').unwrap_or((name, ""));
@@ -24,20 +24,20 @@ pub fn component(name: &str) -> Vec<u8> {
     let mut bytes = fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     if !way.is_empty() {
         let found = bytes.windows(HONEST.len()).position(|bytes| bytes == HONEST);
-        let at = found.unwrap_or_else(|| panic!("{name} has no way to be wrong"));
+        let at = found.unwrap_or_else(|| panic!("{name} has no defect placeholder"));
         let written = format!("wrong={way:<16}");
         bytes[at..at + HONEST.len()].copy_from_slice(written.as_bytes());
     }
     bytes
 }
 
-/// What guests are that can be wrong in several ways, when they are built.
+/// The bytes that a guest with selectable defects contains until it is patched.
 const HONEST: &[u8] = b"wrong=honest          ";
 
-/// The names of all guests on disk.
+/// Returns the names of all guest source files.
 ///
 /// # Panics
-/// When the folders cannot be read.
+/// Panics if a directory cannot be read.
 #[allow(clippy::panic, reason = "used by tests only")]
 pub fn on_disk() -> Vec<String> {
     let mut names = Vec::new();
@@ -52,7 +52,7 @@ pub fn on_disk() -> Vec<String> {
     names
 }
 
-/// The folder of the built guests.
+/// Builds the guests on first use and returns their directory.
 #[allow(clippy::panic, reason = "used by tests only")]
 fn built() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
@@ -65,11 +65,11 @@ fn built() -> &'static Path {
             .arg(package.join("Cargo.toml"))
             .arg("--target-dir")
             .arg(&target)
-            // what the outer cargo was told is not meant for the guests
+            // The outer build's flags do not apply to the guests.
             .env_remove("CARGO_ENCODED_RUSTFLAGS")
             .env_remove("RUSTFLAGS")
             .env_remove("CARGO_TARGET_DIR")
-            // small components compile fast
+            // Smaller components compile faster.
             .env("CARGO_PROFILE_RELEASE_STRIP", "symbols")
             .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
             .status();

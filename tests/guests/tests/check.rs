@@ -1,19 +1,19 @@
-//! `muster plugin check` on plugins that break a rule: the check of that rule must say so.
+//! Runs `muster plugin check` on plugins that violate a rule, and expects that rule to fail.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers may panic")]
 
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The binary that cargo built beside this test.
+/// Returns the `muster` binary that Cargo built next to this test.
 fn binary() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     test.parent().unwrap().parent().unwrap().join("muster")
 }
 
-/// The checks by name, with why they failed; and whether the command said that all went well.
+/// Returns the failure reason of each check by name, and whether the command succeeded.
 fn check(guest: &str, kind: &str, settings: &str) -> (BTreeMap<String, Option<String>>, bool) {
     let folder = tempfile::tempdir().unwrap();
     let component = folder.path().join("guest.wasm");
@@ -64,16 +64,16 @@ fn each_rule_is_broken_by_a_plugin_and_found() {
     );
     breaks("sleeps", health, "{}", &[("honours-deadline", "plugin.deadline")]);
     breaks("memory_bomb", health, "{}", &[("noise", "plugin.trap")]);
-    breaks("hoards_memory", health, "{}", &[("bounded-memory", "it grew")]);
+    breaks("hoards_memory", health, "{}", &[("bounded-memory", "memory grew")]);
     breaks("panics", health, "{}", &[("target-hangs-up", "plugin.trap")]);
     breaks("panics", health, r#"{"what":"trap"}"#, &[("accepts-settings", "trapped")]);
     breaks("well_behaved", health, "{}", &[("own-errors", "denied")]);
     breaks("tells_secrets", health, "{}", &[("keeps-secrets", "closed port")]);
     breaks("tells_secrets", health, r#"{"what":"log"}"#, &[("keeps-secrets", "closed port")]);
     breaks("huge_output", health, "{}", &[("closed-port", "warning"), ("accepts-settings", "")]);
-    breaks("lies_about_name", health, "{}", &[("loads", "calls itself")]);
+    breaks("lies_about_name", health, "{}", &[("loads", "the component is named")]);
     breaks("lies_about_schema", health, "{}", &[("loads", "default")]);
-    breaks("loops_when_described", health, "{}", &[("loads", "described")]);
+    breaks("loops_when_described", health, "{}", &[("loads", "describe failed")]);
     breaks("asks_for_more", health, "{}", &[("loads", "files")]);
     breaks(
         "wrong_indices",
@@ -91,7 +91,7 @@ fn rules_that_are_kept_are_not_said_to_be_broken() {
         assert_eq!(checks[rule], None, "{rule}");
     }
     let (checks, _) = check("watches_clocks", "health-check", "{}");
-    assert_eq!(checks["replays"], None, "time and chance are replayed");
+    assert_eq!(checks["replays"], None, "time and randomness are replayed");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn the_bundled_plugins_conform() {
     }
 }
 
-/// `chaos` passes when its target says one certain byte, and breaks at nearly every other.
+/// `chaos` passes on one particular byte from its target and misbehaves on nearly all others.
 #[test]
 fn fuzzing_finds_what_breaks() {
     let folder = tempfile::tempdir().unwrap();

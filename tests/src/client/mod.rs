@@ -1,4 +1,4 @@
-//! Real clients: programs around unmodified SDKs (`tests/clients`), driven over their input.
+//! Real clients: driver programs around unmodified SDKs (`tests/clients`), controlled through stdin.
 
 mod report;
 mod sdk;
@@ -21,39 +21,39 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long an SDK may take for one call, and to start, on a machine that is busy with others.
+/// Timeout for one SDK call, and for startup, on a busy machine.
 const CALL_DEADLINE: Duration = Duration::from_secs(60);
 
-/// The SDK has no such function; its program says why.
+/// The SDK does not support a function. Holds the reason that its driver reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lacks(pub String);
 
-/// How a scenario ends, unless it panics.
+/// Result of a scenario that did not panic.
 pub type Outcome = Result<(), Lacks>;
 
-/// A change that a subscriber was told of.
+/// A change notification received by a subscriber.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
     /// `ip:port=healthy` of each host, sorted
     pub hosts: Vec<String>,
-    /// metadata by `ip:port`
+    /// Metadata by `ip:port`.
     pub metadata: Value,
 }
 
-/// A running client. Several tests may share one: answers go by number, changes by service.
+/// A running client. Tests may share one: responses are matched by id, notifications by service.
 #[derive(Debug)]
 pub struct Client {
-    /// the SDK it drives
+    /// The SDK it drives.
     pub sdk: &'static Sdk,
     process: Process,
     input: Mutex<Input>,
     heard: Mutex<Heard>,
-    // after the process, which must have ended
+    // Declared after `process`, so that it is dropped after the process has exited.
     _home: TempDir,
     _slot: Slot,
 }
 
-/// An SDK, the addresses of its nodes, its namespace, and its environment.
+/// SDK, node addresses, namespace and environment of a client.
 type Told<'a> = (&'static Sdk, String, &'a str, Vec<(&'static str, String)>);
 
 fn at(port: u16) -> String {
@@ -66,7 +66,7 @@ struct Input {
     next: u64,
 }
 
-/// What was read of its output.
+/// Messages parsed from the driver's output so far.
 #[derive(Debug, Default)]
 struct Heard {
     read: usize,
@@ -74,20 +74,20 @@ struct Heard {
 }
 
 impl Client {
-    /// Starts a client of the node at `127.0.0.1:port` in this namespace.
+    /// Starts a client of the node at `127.0.0.1:port` in `namespace`.
     ///
     /// # Panics
-    /// When it does not start, or was not installed.
+    /// If the client fails to start or is not installed.
     #[track_caller]
     pub fn start(sdk: &'static Sdk, port: u16, namespace: &str) -> Self {
         let [client] = Self::start_all([(sdk, port, namespace)]);
         client
     }
 
-    /// Starts one of each, of a cluster whose nodes are at these ports.
+    /// Starts one client per SDK for the cluster whose nodes listen on `ports`.
     ///
     /// # Panics
-    /// As [`Client::start`].
+    /// See [`Client::start`].
     #[track_caller]
     pub fn of_cluster<const N: usize>(sdks: [&'static Sdk; N], ports: &[u16]) -> [Self; N] {
         let nodes: Vec<String> = ports.iter().copied().map(at).collect();
@@ -95,40 +95,40 @@ impl Client {
         Self::start_told(wanted).try_into().expect("as many as wanted")
     }
 
-    /// Starts several at once. A test that needs several asks for all of them here, so that no two
-    /// tests wait for each other's.
+    /// Starts several clients at once. A test must request all its clients in one call, or two tests could
+    /// deadlock on client slots.
     ///
     /// # Panics
-    /// As [`Client::start`].
+    /// See [`Client::start`].
     #[track_caller]
     pub fn start_all<const N: usize>(wanted: [(&'static Sdk, u16, &str); N]) -> [Self; N] {
         Self::start_each(wanted.to_vec()).try_into().expect("as many as wanted")
     }
 
-    /// As [`Client::start_all`], for any number.
+    /// Like [`Client::start_all`], for a number of clients known only at run time.
     ///
     /// # Panics
-    /// As [`Client::start`].
+    /// See [`Client::start`].
     #[track_caller]
     pub fn start_each(wanted: Vec<(&'static Sdk, u16, &str)>) -> Vec<Self> {
         let told = |(sdk, port, namespace)| (sdk, at(port), namespace, Vec::new());
         Self::start_told(wanted.into_iter().map(told).collect())
     }
 
-    /// Starts one of each that speak TLS with the node at `127.0.0.1:port`.
+    /// Starts one client per SDK, connected over TLS to the node at `127.0.0.1:port`.
     ///
     /// # Panics
-    /// As [`Client::start`], and when one does not speak TLS as it is built here.
+    /// Like [`Client::start`], and if this build of an SDK does not support TLS.
     #[track_caller]
     pub fn start_over_tls(sdks: &[&'static Sdk], port: u16, files: &Files) -> Vec<Self> {
         let told = |sdk: &&'static Sdk| (*sdk, at(port), "", sdk.tls(files).expect("it speaks TLS"));
         Self::start_told(sdks.iter().map(told).collect())
     }
 
-    /// Starts one of each that log in at the node at `127.0.0.1:port`.
+    /// Starts one client per SDK, logged in to the node at `127.0.0.1:port`.
     ///
     /// # Panics
-    /// As [`Client::start`].
+    /// See [`Client::start`].
     #[track_caller]
     pub fn start_logged_in(
         sdks: &[&'static Sdk],
@@ -168,14 +168,14 @@ impl Client {
         Self { sdk, process, input, heard: Mutex::default(), _home: home, _slot: slot }
     }
 
-    /// Its output, for messages of failed tests: the end of it.
+    /// Returns the tail of the driver's output, for failure messages.
     fn log(&self) -> String {
         let text = self.process.log.text();
         let lines: Vec<&str> = text.lines().collect();
         format!("{}: ...\n{}", self.sdk.name, lines[lines.len().saturating_sub(60)..].join("\n"))
     }
 
-    /// Everything it has said so far.
+    /// Parses any new output and returns all messages so far.
     fn heard(&self) -> MutexGuard<'_, Heard> {
         let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let new = self.process.log.since(heard.read);
@@ -192,13 +192,13 @@ impl Client {
         self.heard().messages.iter().find(|m| wanted(m)).cloned()
     }
 
-    /// Asks for something and waits for the answer.
+    /// Sends a command and waits for the response.
     ///
     /// # Errors
-    /// [`Lacks`] when the SDK has no such function.
+    /// Returns [`Unsupported`] if the SDK has no such function.
     ///
     /// # Panics
-    /// When the SDK reports an error, or nothing.
+    /// If the SDK reports an error or does not respond.
     #[track_caller]
     pub fn ask(&self, action: &str, what: Value) -> Result<Value, Lacks> {
         let answer = self.send(action, what.clone());
@@ -209,7 +209,8 @@ impl Client {
         Ok(answer["ok"].clone())
     }
 
-    /// Asks for something that may fail, as when no node can be reached; none when the SDK reports an error.
+    /// Sends a command that may fail, for example while no node is reachable. Returns `None` if the SDK
+    /// reports an error.
     pub fn attempt(&self, action: &str, what: Value) -> Option<Value> {
         self.send(action, what).get("ok").cloned()
     }
@@ -229,56 +230,56 @@ impl Client {
         })
     }
 
-    /// Asks for something that answers `true`.
+    /// Sends a command that must return `true`.
     ///
     /// # Errors
-    /// As [`Client::ask`].
+    /// See [`Client::call`].
     ///
     /// # Panics
-    /// As [`Client::ask`], or when the answer is another.
+    /// Like [`Client::call`], and on any other response.
     #[track_caller]
     pub fn tell(&self, action: &str, what: Value) -> Outcome {
         assert_eq!(self.ask(action, what)?, true, "{} {action}", self.sdk.name);
         Ok(())
     }
 
-    /// Registers an ephemeral instance, which stays as long as the client.
+    /// Registers an ephemeral instance, which lives as long as the client.
     ///
     /// # Errors
-    /// As [`Client::ask`].
+    /// See [`Client::call`].
     #[track_caller]
     pub fn register(&self, service: &str, ip: &str, port: u16) -> Outcome {
         self.tell("register", json!({"service": service, "ip": ip, "port": port}))
     }
 
-    /// Takes an ephemeral instance out.
+    /// Deregisters an ephemeral instance.
     ///
     /// # Errors
-    /// As [`Client::ask`].
+    /// See [`Client::call`].
     #[track_caller]
     pub fn deregister(&self, service: &str, ip: &str, port: u16) -> Outcome {
         self.tell("deregister", json!({"service": service, "ip": ip, "port": port}))
     }
 
-    /// `ip:port=healthy` of each host, as the SDK sees it when it asks the node.
+    /// Queries the node through the SDK and returns `ip:port=healthy` for each host.
     ///
     /// # Errors
-    /// As [`Client::ask`].
+    /// See [`Client::call`].
     #[track_caller]
     pub fn list(&self, what: Value) -> Result<Vec<String>, Lacks> {
         Ok(texts(&self.ask("list", what)?))
     }
 
-    /// Waits until the SDK sees exactly these hosts.
+    /// Waits until the SDK lists exactly these hosts.
     ///
     /// # Errors
-    /// As [`Client::ask`].
+    /// See [`Client::call`].
     ///
     /// # Panics
-    /// When it does not in time.
+    /// On timeout.
     #[track_caller]
     pub fn wait_list(&self, what: &Value, deadline: Duration, wanted: &[String]) -> Outcome {
-        // whether it has the function is known at once; then only the answer matters
+        // The first call shows whether the SDK supports the query.
         self.list(what.clone())?;
         eventually(deadline, || {
             let now = self.list(what.clone()).map_err(|Lacks(why)| why)?;
@@ -287,40 +288,40 @@ impl Client {
         Ok(())
     }
 
-    /// Subscribes; [`Client::changes`] tells what was heard.
+    /// Subscribes to `service`. [`Client::changes`] returns the notifications.
     ///
     /// # Errors
-    /// As [`Client::ask`].
+    /// See [`Client::call`].
     #[track_caller]
     pub fn subscribe(&self, service: &str) -> Outcome {
         self.tell("subscribe", json!({"service": service}))
     }
 
-    /// The changes of a service that the SDK told of, in order.
+    /// Returns the notifications received for `service`, in order.
     pub fn changes(&self, service: &str) -> Vec<Change> {
         let heard = self.heard();
         let events = heard.messages.iter().filter(|m| m["event"] == "change" && m["service"] == service);
         events.map(|m| Change { hosts: texts(&m["hosts"]), metadata: m["metadata"].clone() }).collect()
     }
 
-    /// The texts of a configuration that the SDK told of, in order.
+    /// Returns the contents that the listener of `config` received, in order.
     pub fn texts(&self, config: &str) -> Vec<String> {
         let heard = self.heard();
         let events = heard.messages.iter().filter(|m| m["event"] == "config" && m["config"] == config);
         events.map(|m| m["text"].as_str().unwrap_or("?").to_owned()).collect()
     }
 
-    /// What fuzzy watches told of a service, in order: `ADD_SERVICE` and `DELETE_SERVICE`.
+    /// Returns the fuzzy watch events for `service` (`ADD_SERVICE`, `DELETE_SERVICE`), in order.
     pub fn fuzzy(&self, service: &str) -> Vec<String> {
         let heard = self.heard();
         let events = heard.messages.iter().filter(|m| m["event"] == "fuzzy" && m["service"] == service);
         events.map(|m| m["change"].as_str().unwrap_or("?").to_owned()).collect()
     }
 
-    /// Waits until the last change heard shows exactly these hosts.
+    /// Waits until the latest notification lists exactly these hosts.
     ///
     /// # Panics
-    /// When it does not in time.
+    /// On timeout.
     #[track_caller]
     pub fn wait_change(&self, service: &str, deadline: Duration, wanted: &[String]) {
         eventually(deadline, || {
@@ -330,7 +331,7 @@ impl Client {
         });
     }
 
-    /// Kills the client: its beats end and its connection breaks.
+    /// Kills the client, which stops its heartbeats and breaks its connection.
     pub fn kill(mut self) {
         self.process.kill();
     }

@@ -1,5 +1,5 @@
-//! What each SDK was seen to do: one file per SDK and feature, from which `tests/matrix` writes the
-//! compatibility matrix.
+//! Scenario results: one file per SDK and feature, from which `tests/matrix` generates the compatibility
+//! matrix.
 
 use super::sdk::{self, Sdk, Transport};
 use super::{Lacks, Outcome};
@@ -35,7 +35,7 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// What the matrix calls it.
+    /// Returns the row title in the matrix.
     pub fn title(self) -> &'static str {
         match self {
             Self::Register => "register, with cluster, weight and metadata",
@@ -64,15 +64,15 @@ impl Feature {
 
 static VERSIONS: Mutex<BTreeMap<&str, String>> = Mutex::new(BTreeMap::new());
 
-/// Remembers the version that the SDK's own package states.
+/// Records the version that the SDK's package reports.
 pub(super) fn version(sdk: &Sdk, version: &str) {
     VERSIONS.lock().unwrap_or_else(PoisonError::into_inner).insert(sdk.name, version.to_owned());
 }
 
-/// Runs a scenario and writes down how it ended.
+/// Runs a scenario and records its result.
 ///
 /// # Panics
-/// As the scenario does.
+/// If the scenario panics.
 #[allow(clippy::print_stderr, reason = "libtest shows it with the test")]
 pub fn prove(sdk: &'static Sdk, feature: Feature, scenario: impl FnOnce(&'static Sdk) -> Outcome) {
     let ended = catch_unwind(AssertUnwindSafe(|| scenario(sdk)));

@@ -1,4 +1,4 @@
-//! The SDKs under test: how each is started, and what a test has to know about it.
+//! The SDKs under test: how to start each one, and its quirks.
 
 use crate::ports::free_port;
 use crate::process::build_folder;
@@ -7,53 +7,53 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// How an SDK talks to the node.
+/// Protocol between an SDK and the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// HTTP requests and beats
+    /// HTTP requests and heartbeats
     Http,
-    /// one gRPC connection
+    /// One gRPC connection.
     Grpc,
 }
 
-/// How a subscriber hears of a change.
+/// How a subscriber learns of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hears {
-    /// the node tells it, by UDP or over the gRPC connection
+    /// the node pushes it over UDP or the gRPC connection
     ByPush,
-    /// it asks again and again
+    /// the SDK polls
     ByPolling,
 }
 
-/// What kind of program drives the SDK.
+/// Kind of driver program.
 #[derive(Clone, Copy, Debug)]
 enum Program {
-    /// this file of `tests/clients`, with the Python installed for this SDK
+    /// a script in `tests/clients`, run by the Python installed for this SDK
     Python(&'static str),
-    /// `client.js` in the SDK's folder
+    /// `client.js` in the SDK's directory
     Node,
-    /// class `muster.Client`, compiled for this SDK
+    /// Class `muster.Client`, compiled for this SDK.
     Java,
-    /// the program `client` built for this SDK
+    /// The program `client` built for this SDK.
     Native,
 }
 
-/// An unmodified SDK and the program around it.
+/// An unmodified SDK and its driver program.
 #[derive(Debug)]
 pub struct Sdk {
-    /// its folder in `tests/clients`, and in `target/clients`
+    /// directory name in `tests/clients` and `target/clients`
     pub name: &'static str,
-    /// what its registry calls it
+    /// name in its package registry
     pub package: &'static str,
-    /// how it talks to the node
+    /// protocol to the node
     pub transport: Transport,
-    /// how its subscribers hear of changes
+    /// how subscribers learn of changes
     pub hears: Hears,
-    /// whether a new subscription tells of what is already there
+    /// whether a new subscription reports the existing instances
     pub tells_at_subscription: bool,
-    /// how long a break has to be for the SDK to notice it without a call
+    /// how long an outage must last for an idle SDK to detect it
     pub notices_after: Duration,
-    /// what becomes of a subscription when the node could not be reached
+    /// set if subscriptions do not survive an outage; describes what happens
     pub loses_subscriptions: Option<&'static str>,
     program: Program,
 }
@@ -77,28 +77,28 @@ impl Sdk {
     }
 }
 
-/// HTTP with beats; it polls.
+/// HTTP with heartbeats and polling.
 pub static PYTHON_HTTP: Sdk = Sdk {
     hears: Hears::ByPolling,
     tells_at_subscription: false,
-    // its timer is not set again after an exception
+    // Its timer is not rearmed after an exception.
     loses_subscriptions: Some(
         "its registrations come back; its subscription ends with the first failed poll, for ever",
     ),
     ..Sdk::http("python-http", "nacos-sdk-python", Program::Python("python-http/client.py"))
 };
-/// gRPC without ability negotiation; the same program as for 3.x.
+/// gRPC without ability negotiation. Uses the same driver as 3.x.
 pub static PYTHON_2: Sdk = Sdk {
-    // it looks every 5 s, and takes the answer that it is not registered (301) for health: when its
-    // channel has come back by then, it learns of the break only from its next call
+    // It checks the connection every 5 s and treats "not registered" (301) as healthy. If its channel has
+    // reconnected by then, only the next call detects the outage.
     notices_after: Duration::from_secs(12),
     ..Sdk::grpc("python-2", "nacos-sdk-python", Program::Python("python-3/client.py"))
 };
 /// gRPC with ability negotiation.
 pub static PYTHON_3: Sdk = Sdk::grpc("python-3", "nacos-sdk-python", Program::Python("python-3/client.py"));
-/// HTTP with beats, UDP push.
+/// HTTP with heartbeats, UDP push.
 pub static NODE_HTTP: Sdk = Sdk::http("node-http", "nacos (Node.js)", Program::Node);
-/// HTTP with light beats, UDP push.
+/// HTTP with light heartbeats, UDP push.
 pub static JAVA_HTTP: Sdk = Sdk::http("java-http", "nacos-client (Java)", Program::Java);
 /// gRPC.
 pub static JAVA_2: Sdk = Sdk::grpc("java-2", "nacos-client (Java)", Program::Java);
@@ -116,15 +116,15 @@ pub static ALL: &[&Sdk] =
     &[&JAVA_HTTP, &JAVA_2, &JAVA_3, &GO_GRPC, &RUST_GRPC, &PYTHON_HTTP, &PYTHON_2, &PYTHON_3, &NODE_HTTP];
 
 impl Sdk {
-    /// What tells it to speak TLS and trust who signed `ca.pem`, and to show its own certificate when asked; none
-    /// for an SDK that does not speak TLS as it is built here.
+    /// Returns the environment that enables TLS, trusts `ca.pem` and sets the client certificate, or `None`
+    /// if this build of the SDK does not support TLS.
     pub(super) fn tls(&self, files: &Files) -> Option<Vec<(&'static str, String)>> {
         let [ca, certificate, key] = ["ca.pem", "client.pem", "client.key"].map(|name| files.path(name));
         if self.transport == Transport::Http {
             return None;
         }
         match self.program {
-            // the SDK reads them itself
+            // The SDK reads these variables itself.
             Program::Native if self.name == GO_GRPC.name => Some(vec![
                 ("nacos_remote_client_rpc_tls_enable", "true".to_owned()),
                 ("nacos_remote_client_rpc_tls_trustCollectionChainPath", ca),
@@ -133,12 +133,12 @@ impl Sdk {
             ]),
             Program::Java => {
                 let of = |name: &str, value: &str| format!("-Dnacos.remote.client.rpc.tls.{name}={value}");
-                // a path alone would be looked for among the classes
+                // A bare path would be resolved on the classpath.
                 let file = |name: &str, path: &str| of(name, &format!("file:{path}"));
                 let options = [
                     of("enable", "true"),
                     of("mutualAuth", "true"),
-                    // everybody is trusted unless told otherwise
+                    // The default is to trust every certificate.
                     of("trustAll", "false"),
                     file("trustCollectionChainPath", &ca),
                     file("certChainFile", &certificate),
@@ -146,7 +146,7 @@ impl Sdk {
                 ];
                 Some(vec![("JAVA_TOOL_OPTIONS", options.join(" "))])
             }
-            // its program makes the SDK's TLSConfig of them
+            // The driver builds the SDK's TLSConfig from these.
             Program::Python(_) => {
                 Some(vec![("TLS_CA", ca), ("TLS_CERTIFICATE", certificate), ("TLS_KEY", key)])
             }
@@ -154,11 +154,13 @@ impl Sdk {
         }
     }
 
-    /// The command that starts its program, without arguments. `home` is where it may keep caches and
-    /// logs: its own, because SDKs tell of no change that is none to what they find there.
+    /// Returns the command that starts the driver, without arguments.
+    ///
+    /// `home` receives caches and logs. It must not be shared: SDKs suppress notifications that match their
+    /// cache.
     ///
     /// # Panics
-    /// When it was not installed.
+    /// If the SDK is not installed.
     pub(super) fn command(&self, home: &Path) -> Command {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
         let built = built().join(self.name);
@@ -172,7 +174,8 @@ impl Sdk {
                 installed(source.join(self.name).join("node_modules"));
                 let mut command = Command::new("node");
                 command.arg(source.join(self.name).join("client.js"));
-                // On one port, processes would hand their configurations to the one that was first, whatever its node.
+                // Processes that share this port delegate configuration requests to the first of them,
+                // whichever node it uses.
                 command.env("NODE_CLUSTER_CLIENT_PORT", free_port().to_string());
                 command
             }
@@ -184,7 +187,7 @@ impl Sdk {
     }
 }
 
-/// Where `tests/run` puts the SDKs: `target/clients`.
+/// Returns `target/clients`, where `tests/run` installs the SDKs.
 pub(super) fn built() -> PathBuf {
     build_folder().parent().map(|target| target.join("clients")).unwrap_or_default()
 }
@@ -193,7 +196,7 @@ fn java(built: &Path, home: &Path) -> Command {
     let jars = installed(built.join("dependency")).join("*");
     let classes = installed(built.join("classes"));
     let mut command = Command::new("java");
-    // many of them start on a small machine: no second compiler, no threads for the collector
+    // Many JVMs share a small machine: disable the second JIT compiler and the GC threads.
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-Xshare:auto"]);
     command.arg(format!("-Duser.home={}", home.display()));
     command.arg("-cp").arg(format!("{}:{}", classes.display(), jars.display()));

@@ -1,4 +1,4 @@
-//! How many client programs run at once: JVMs and interpreters are heavy for a small machine.
+//! Limits the number of concurrent client programs, since JVMs and interpreters are heavy.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard};
@@ -28,7 +28,7 @@ impl Slots {
     }
 }
 
-/// The right to run one program; given back when dropped.
+/// Permit to run one program, released on drop.
 #[derive(Debug)]
 pub(super) struct Slot(());
 
@@ -39,8 +39,7 @@ impl Drop for Slot {
     }
 }
 
-/// Waits for so many slots, all at once and in order of asking: a test that held some while it
-/// waits for others could wait for a test that does the same.
+/// Acquires `count` slots atomically, in FIFO order. Acquiring them one by one could deadlock two tests.
 pub(super) fn take(count: usize) -> Vec<Slot> {
     assert!(count <= LIMIT, "{count} programs at once");
     let mut state = SLOTS.lock();

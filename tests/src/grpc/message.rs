@@ -1,4 +1,4 @@
-//! Messages as they go over the wire: a payload of protobuf around a body of JSON.
+//! Wire messages: a protobuf payload around a JSON body.
 
 use prost::Message as _;
 use serde_json::Value;
@@ -8,10 +8,10 @@ use std::fmt;
 /// `Payload` of the protocol. Source: `nacos_grpc_service.proto`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {
-    /// what it is
+    /// type and headers
     #[prost(message, optional, tag = "2")]
     pub metadata: Option<Metadata>,
-    /// JSON in the place of a protobuf message
+    /// JSON instead of a protobuf message
     #[prost(message, optional, tag = "3")]
     pub body: Option<Any>,
 }
@@ -19,13 +19,13 @@ pub struct Payload {
 /// `Metadata` of the protocol.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Metadata {
-    /// simple class name
+    /// Simple class name.
     #[prost(string, tag = "3")]
     pub kind: String,
-    /// request headers
+    /// Request headers.
     #[prost(map = "string, string", tag = "7")]
     pub headers: HashMap<String, String>,
-    /// the client's idea of its address
+    /// address that the client reports
     #[prost(string, tag = "8")]
     pub client_ip: String,
 }
@@ -33,23 +33,23 @@ pub struct Metadata {
 /// `google.protobuf.Any`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Any {
-    /// empty
+    /// Empty.
     #[prost(string, tag = "1")]
     pub type_url: String,
-    /// the JSON
+    /// The JSON.
     #[prost(bytes = "vec", tag = "2")]
     pub value: Vec<u8>,
 }
 
 impl Payload {
-    /// A payload as SDKs send it.
+    /// Builds a payload as the SDKs do.
     pub fn new(kind: &str, body: &str) -> Self {
         let metadata = Metadata { kind: kind.into(), ..Metadata::default() };
         let body = Any { type_url: String::new(), value: body.into() };
         Self { metadata: Some(metadata), body: Some(body) }
     }
 
-    /// The same with a header, such as the token of a login.
+    /// Adds a header, such as an access token.
     #[must_use]
     pub fn header(mut self, name: &str, value: &str) -> Self {
         if let Some(metadata) = &mut self.metadata {
@@ -59,14 +59,14 @@ impl Payload {
     }
 }
 
-/// What the server sent: an answer, or a message on the stream.
+/// A response or stream message from the server.
 #[derive(Clone, PartialEq)]
 pub struct Message {
-    /// type name
+    /// Type name.
     pub kind: String,
-    /// the body as it came
+    /// raw body
     pub text: String,
-    /// the body
+    /// parsed body
     pub json: Value,
 }
 
@@ -91,7 +91,7 @@ impl Message {
         crate::udp::hosts(&self.json["serviceInfo"])
     }
 
-    /// Checks type and success, and gives the body.
+    /// Asserts the type and success, and returns the body.
     #[track_caller]
     pub fn ok(&self, kind: &str) -> &Value {
         assert_eq!(self.kind, kind, "{}", self.text);
@@ -105,7 +105,7 @@ impl Message {
         &self.json
     }
 
-    /// Checks type and codes of a failure, and gives its text.
+    /// Asserts the type and error codes, and returns the error message.
     #[track_caller]
     pub fn fails(&self, kind: &str, result: i64, error: i64) -> &str {
         assert_eq!(self.kind, kind, "{}", self.text);

@@ -1,15 +1,15 @@
-//! What gRPC is on HTTP/2: headers, frames, statuses.
+//! gRPC over HTTP/2: headers, framing and statuses.
 
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use std::fmt;
 
-/// Why a call failed below the protocol.
+/// A failure at the gRPC or transport level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// `grpc-status`; none when the transport broke
+    /// `grpc-status`, or `None` for a transport error
     pub status: Option<u32>,
-    /// what was said
+    /// error message
     pub message: String,
 }
 
@@ -19,7 +19,7 @@ impl Refused {
     }
 }
 
-/// A frame of one message.
+/// Frames one message.
 pub fn frame(message: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(5 + message.len());
     frame.extend_from_slice(&[0]);

@@ -10,7 +10,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
 
-/// Runs `muster config` with these words: success, and what it wrote.
+/// Runs `muster config` with the given arguments. Returns whether it succeeded, and its output.
 pub(super) fn config(node: &Node, words: &[&str]) -> (bool, String) {
     let server = format!("http://127.0.0.1:{}/nacos", node.port());
     let mut command = Command::new(binary());
@@ -26,7 +26,7 @@ pub(super) fn done(node: &Node, words: &[&str]) -> String {
     said
 }
 
-/// What is there now, but for when and by whom it was written.
+/// Returns the current configuration without its id and timestamps.
 fn detail(node: &Node) -> Value {
     let mut found = node.get("/nacos/v3/admin/cs/config?dataId=app.yaml&groupName=DEFAULT_GROUP").data();
     for changing in ["id", "createTime", "modifyTime"] {
@@ -35,7 +35,7 @@ fn detail(node: &Node) -> Value {
     found
 }
 
-/// The number of the newest record.
+/// Returns the id of the latest history entry.
 fn newest(node: &Node) -> String {
     let records: Value = serde_json::from_str(&done(node, &["history", "app.yaml", "--json"])).expect("JSON");
     records[0]["id"].as_str().expect("a number").to_owned()
@@ -121,7 +121,7 @@ fn long_lists_are_whole() {
     let found = listed(&["list", "app-*", "--containing", "19>", "--json"]);
     let names: Vec<_> = found.iter().map(|item| item["dataId"].clone()).collect();
     assert_eq!(names, ["app-19", "app-119", "app-219", "app-319", "app-419", "app-519"]);
-    // What `get_configs` of the Python SDK asks, which looks for no second page.
+    // The request of the Python SDK's `get_configs`, which never fetches a second page.
     let page = node.get("/nacos/v1/cs/configs?search=accurate&dataId=&group=&pageNo=1&pageSize=1000").json();
     assert_eq!(page["pageItems"].as_array().map(Vec::len), Some(count + 1));
 }
@@ -146,7 +146,7 @@ fn texts_are_searched_compared_and_carried_elsewhere() {
     assert!(dry.contains("to publish: 1"), "{dry}");
     let (good, said) = config(&node, &["import", &path("all.zip")]);
     assert!(
-        !good && said.contains("there already: DEFAULT_GROUP/app.yaml") && said.contains("--policy"),
+        !good && said.contains("already exists: DEFAULT_GROUP/app.yaml") && said.contains("--policy"),
         "{said}"
     );
     done(&node, &["delete", "app.yaml"]);
@@ -157,7 +157,7 @@ fn texts_are_searched_compared_and_carried_elsewhere() {
     assert!(!good && said.contains("illegal"), "what cannot be asked is no empty text: {said}");
 
     std::fs::write(path("broken"), "a: [").expect("written");
-    assert!(done(&node, &["set", "app.yaml", &path("broken")]).contains("cannot be read: line"));
+    assert!(done(&node, &["set", "app.yaml", &path("broken")]).contains("has a syntax error: line"));
 }
 
 #[test]
@@ -170,14 +170,14 @@ fn a_blank_is_not_everybody_and_an_unknown_type_is_not_text() {
     assert_eq!(before["type"], "yaml");
     std::fs::write(file.path(), "a: 2").expect("written");
     for (words, why) in [
-        (["set", "app.yaml", path, "--for-ips=,"].as_slice(), "it is blank"),
-        (&["set", "app.yaml", path, "--for-tag="], "it is blank"),
-        (&["set", "app.yaml", path, "--for-labels= "], "it is blank"),
-        (&["set", "app.yaml", path, "--cas="], "it is blank"),
+        (["set", "app.yaml", path, "--for-ips=,"].as_slice(), "must not be blank"),
+        (&["set", "app.yaml", path, "--for-tag="], "must not be blank"),
+        (&["set", "app.yaml", path, "--for-labels= "], "must not be blank"),
+        (&["set", "app.yaml", path, "--cas="], "must not be blank"),
         (&["set", "app.yaml", path, "--for-ips=127.0.0.7:8080"], "not a client's IP address"),
-        (&["delete", "app.yaml", "--gray="], "it is blank"),
-        (&["delete", "app.yaml", "--gray=bta"], "has no version bta"),
-        (&["set", "app.yaml", path, "--type=ini"], "it is text, properties"),
+        (&["delete", "app.yaml", "--gray="], "must not be blank"),
+        (&["delete", "app.yaml", "--gray=bta"], "has no beta release bta"),
+        (&["set", "app.yaml", path, "--type=ini"], "expected text, properties"),
     ] {
         let (good, said) = config(&node, words);
         assert!(!good && said.contains(why), "{words:?}: {said}");
@@ -204,7 +204,7 @@ fn a_file_follows_a_configuration() {
     std::fs::write(source, "a: 1").expect("written");
     done(&node, &["set", "app.yaml", source]);
     let (status, said) = listener.finish(DEADLINE);
-    assert!(status.success() && said.contains("app.yaml is not there"), "{said}");
+    assert!(status.success() && said.contains("app.yaml does not exist"), "{said}");
     assert_eq!(std::fs::read_to_string(copy).expect("a copy"), "a: 1");
     assert_eq!(std::fs::metadata(copy).expect("a copy").mode() & 0o777, 0o644, "others still read it");
     assert!(std::path::Path::new(copy).is_symlink(), "the link stays");
@@ -224,6 +224,6 @@ fn a_quota_is_shown_and_said() {
     std::fs::write(file.path(), "a: 22").expect("written");
     let path = file.path().to_str().expect("a path");
     let (good, said) = config(&node, &["set", "app.yaml", path, "-n", "dev"]);
-    assert!(!good && said.contains("may have 4 bytes, and this one has 5"), "{said}");
+    assert!(!good && said.contains("content of 5 bytes exceeds the quota of 4 bytes"), "{said}");
     assert_eq!(quota(&["--most", "7"]), row(["0", "7", "any"]), "of the cluster");
 }

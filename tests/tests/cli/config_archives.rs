@@ -6,7 +6,7 @@ use std::io::Write;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// Writes an archive into the node's folder and returns its path.
+/// Writes an archive into the node's directory and returns its path.
 fn archive(node: &Node, entries: &[(&str, &[u8])]) -> String {
     let path = node.folder().join("import.zip");
     let mut writer = ZipWriter::new(std::fs::File::create(&path).expect("a file"));
@@ -56,9 +56,9 @@ fn an_import_fails_if_it_leaves_out_what_was_not_to_be_skipped() {
         &node,
         &[("shop/README.md", b"# Shop"), ("shop/G/a.yml", b"a: 2"), ("shop/H/c.yml", b"c: 1")],
     );
-    fails(&node, &["import", &path, "--group", "H"], "leave --group out");
+    fails(&node, &["import", &path, "--group", "H"], "omit --group");
     let output = done(&node, &["import", &path, "--policy", "skip"]);
-    assert!(output.contains("published: 1") && output.contains("left as they are: G/a.yml"), "{output}");
+    assert!(output.contains("published: 1") && output.contains("skipped: G/a.yml"), "{output}");
     let all = done(&node, &["list"]);
     assert!(all.contains("c.yml") && !all.contains("README"), "{all}");
 }
@@ -69,7 +69,7 @@ fn an_export_counts_its_configurations_and_fails_without_any() {
     done(&node, &["import", &archive(&node, &[("G/a", b"x"), ("H/b", b"y")])]);
     let file = node.folder().join("export.zip");
     let path = file.to_str().expect("a path");
-    fails(&node, &["export", path, "-n", "prdo"], "there is no such namespace");
+    fails(&node, &["export", path, "-n", "prdo"], "namespace prdo does not exist");
     fails(&node, &["export", path, "-g", "OTHER"], "Nothing was exported");
     assert!(!file.exists());
     assert!(done(&node, &["export", path, "-g", "*"]).contains("2 configurations"));

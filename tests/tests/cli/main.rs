@@ -1,5 +1,4 @@
-//! The command line: settings that are refused with the key and the fix, probes and plugins from
-//! the shell.
+//! Command-line tests: settings validation, probes and plugin commands.
 
 mod config;
 mod config_archives;
@@ -21,7 +20,7 @@ use tempfile::TempDir;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Runs `muster check-config` on this text: success, and what it wrote.
+/// Runs `muster check-config` on `text`. Returns whether it succeeded, and its output.
 fn check(text: &(impl AsRef<[u8]> + ?Sized)) -> (bool, String) {
     let folder = TempDir::with_prefix("muster-cli-").expect("a temporary folder");
     let file = folder.path().join("muster.toml");
@@ -55,9 +54,9 @@ fn bad_settings_are_refused_with_the_key() {
         ("[http\n", ":1: not valid TOML"),
         (
             "[http]\nbind = 127.0.0.1:8848 # all\n",
-            ":2: not valid TOML: text needs quotes, write bind = \"127.0.0.1:8848\"",
+            ":2: not valid TOML: strings need quotes, write bind = \"127.0.0.1:8848\"",
         ),
-        ("[http]\nbind = \"127.0.0.1:65000\"\n", "http.bind: there is no port 1000 above 65000"),
+        ("[http]\nbind = \"127.0.0.1:65000\"\n", "http.bind: port 65000 plus 1000 is out of range"),
         ("[log]\nlevel = \"wran\"\n", "did you mean \"warn\"?"),
         ("[log]\nlevel = \"muster::http\"\n", "write \"muster::http=debug\""),
     ] {
@@ -128,7 +127,7 @@ fn one_node_at_a_time_has_the_data() {
     let mut second = Process::start(&mut command(&Config::new(), node.folder()), None);
     let status = second.wait(DEADLINE);
     assert!(!status.success(), "{}", second.log.text());
-    // the first goes on
+    // The first node keeps running.
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
 }
 
@@ -187,16 +186,16 @@ fn a_node_explains_what_a_subscriber_sees() {
     let said = explain(&["subscriber", "orders", "10.1.2.3"]);
     for line in [
         "sees           1 of 3",
-        "1. clusters    3 left, 0 out: it asks for all",
-        "2. disabled    2 left, 1 out",
+        "1. clusters    3 left, 0 removed: requested all",
+        "2. disabled    2 left, 1 removed",
         "*  10.0.0.7:1  HZ       healthy  shown",
         "   10.0.0.7:2  SH       healthy  out: filter",
         "   10.0.0.7:3  HZ       healthy  out: disabled",
     ] {
         assert!(said.lines().any(|found| found == line), "{line}\nin\n{said}");
     }
-    assert!(said.contains("its labels cluster=HZ from 10.1.0.0/16"), "{said}");
-    // what it says is what the subscriber gets
+    assert!(said.contains("labels cluster=HZ from 10.1.0.0/16"), "{said}");
+    // The explanation matches the list that the subscriber receives.
     let list = node.get("/nacos/v1/ns/instance/list?serviceName=orders&clientIP=10.1.2.3").json();
     assert_eq!(list["hosts"].as_array().map(Vec::len), Some(1), "{list}");
     assert_eq!(list["hosts"][0]["port"], 1);
@@ -210,7 +209,7 @@ fn a_node_explains_what_a_subscriber_sees() {
     assert_eq!(missing.status, 404);
 }
 
-/// One line of a scripted server: what it answers to every line that it gets.
+/// Starts a server that sends the same response to every HTTP request. Returns its port.
 fn answering(answer: &'static [u8]) -> u16 {
     use std::io::{BufRead, BufReader, Write};
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -219,7 +218,7 @@ fn answering(answer: &'static [u8]) -> u16 {
         for stream in listener.incoming().flatten() {
             let mut writer = stream.try_clone().expect("a second handle");
             for _ in BufReader::new(stream).lines().map_while(Result::ok).filter(String::is_empty) {
-                // an HTTP request is over; the client may be gone
+                // End of a request. The client may have disconnected.
                 let _ = writer.write_all(answer);
             }
         }
@@ -245,7 +244,7 @@ fn a_recorded_probe_is_replayed_without_its_target() {
         muster(&["record", "HTTP", "--target", &target, "--settings", r#"{"path":"/up"}"#, "--out", file]);
     assert!(code == Some(0) && said.contains("verdict   passed") && said.contains("fetch.send"), "{said}");
     let (code, said) = muster(&["replay", "HTTP", file]);
-    assert!(code == Some(0) && said.contains("the same build of HTTP did the same again"), "{said}");
+    assert!(code == Some(0) && said.contains("the same build of HTTP matched the trace"), "{said}");
     let (code, said) = muster(&["run", "HTTP", "--trace", file, "--json"]);
     assert!(code == Some(0) && said.contains("\"outcome\": \"passed\""), "{said}");
     let text = std::fs::read_to_string(&trace).expect("a trace");
@@ -276,13 +275,13 @@ fn fuzzing_finds_no_break_in_a_bundled_plugin() {
         DEADLINE,
     );
     let said = run(Command::new(binary()).args(["plugin", "fuzz", "HTTP", file, "--runs", "200"]), DEADLINE);
-    assert!(said.contains("nothing broke, and no dead target passed (seed 1)"), "{said}");
+    assert!(said.contains("no faults, and no dead target passed (seed 1)"), "{said}");
 }
 
 #[test]
 fn a_plugin_can_be_measured() {
     let said = run(Command::new(binary()).args(["plugin", "bench", "TCP", "--calls", "50"]), DEADLINE);
-    for line in ["load: compiled before", "call as a node makes it", "baseline", "memory of an instance"] {
+    for line in ["load: from the compilation cache", "call as on a node", "baseline", "memory per instance"] {
         assert!(said.contains(line), "{line}: {said}");
     }
 }

@@ -1,4 +1,4 @@
-//! Plugins on their way: bundles, and a real registry (Debian's `docker-registry`).
+//! Plugin distribution: bundles, and a real OCI registry (Debian's `docker-registry`).
 
 use super::trust::Author;
 use muster_tests::http::{Http, Request};
@@ -14,12 +14,12 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The files of the plugin in a folder.
+/// Reads a plugin's component, manifest and signature from a directory.
 fn files(author: &Author, folder: &str, name: &str) -> Vec<Vec<u8>> {
     ["wasm", "toml", "sig"].map(|extension| author.read(&format!("{folder}/{name}.{extension}"))).to_vec()
 }
 
-/// The name is the plugin's, not the file's.
+/// Unpacked files are named after the plugin, not after the original file.
 fn same(author: &Author, folder: &str) {
     assert_eq!(files(author, folder, "TCP"), files(author, "plugins", "tcp"), "byte for byte");
 }
@@ -38,18 +38,18 @@ fn a_bundle_brings_a_plugin_where_there_is_no_network() {
     assert!(said.contains("signed by ed25519:") && said.contains("package sha256:"), "{said}");
     same(&author, "got");
     author.good(&["unpack", "a.tar", "--directory", "got", "--key", "team.key.pub"]);
-    // one bit of the component, where the archive holds it
+    // Flip one bit of the component inside the archive.
     let component = author.read("plugins/tcp.wasm");
     let at = bundle.windows(component.len()).position(|part| part == component).expect("it is in there");
     let mut changed = bundle.clone();
     changed[at + component.len() / 2] ^= 1;
     author.write("changed.tar", changed);
-    author.refused(&["unpack", "changed.tar", "--directory", "no"], &["not what its digest says"]);
+    author.refused(&["unpack", "changed.tar", "--directory", "no"], &["digest mismatch"]);
     author.refused(&["unpack", "plugins/tcp.wasm", "--directory", "no"], &["plugins/tcp.wasm: "]);
     author.good(&["keygen", "other.key"]);
     author.refused(
         &["unpack", "a.tar", "--directory", "no", "--key", "other.key.pub"],
-        &["TCP: it is signed by", "no such key"],
+        &["TCP: it is signed by", "not in plugins.trust-keys"],
     );
     assert!(!author.path("no").exists(), "something was left of what was refused");
 }
@@ -61,12 +61,12 @@ fn another_version_is_not_written_over_unless_that_is_wanted() {
     author.good(&["unpack", "old.tar", "-d", "got"]);
     let manifest = author.text("plugins/tcp.toml") + "[limits]\nmemory = \"32MiB\"\n";
     author.write("plugins/tcp.toml", manifest);
-    author.refused(&["pack", "plugins/tcp.wasm", "--out", "new.tar"], &["is not of these files"]);
+    author.refused(&["pack", "plugins/tcp.wasm", "--out", "new.tar"], &["does not match these files"]);
     std::fs::remove_file(author.path("plugins/tcp.sig")).expect("removed");
     author.good(&["pack", "plugins/tcp.wasm", "--out", "new.tar"]);
     author.refused(
         &["unpack", "new.tar", "-d", "got"],
-        &["another version", "muster plugin diff", "--replace"],
+        &["a different version", "muster plugin diff", "--replace"],
     );
     author
         .refused(&["unpack", "new.tar", "-d", "got", "--replace", "--key", "team.key.pub"], &["not signed"]);
@@ -76,7 +76,7 @@ fn another_version_is_not_written_over_unless_that_is_wanted() {
     author.refused(&["unpack", "new.tar", "-d", "got", "--config", "node.toml"], &["it is not signed"]);
 }
 
-/// A registry of its own.
+/// A registry process for one test.
 struct Registry {
     _process: Process,
     http: Http,
@@ -88,7 +88,7 @@ impl Registry {
         Self::with(author, "", "")
     }
 
-    /// With more of its settings, in YAML: of the section `http`, and other sections.
+    /// Starts a registry with extra YAML settings: keys of the `http` section, and further sections.
     fn with(author: &Author, http: &str, more: &str) -> Self {
         let port = free_port();
         author.write(
@@ -127,7 +127,7 @@ fn a_registry_takes_a_plugin_and_gives_it_back_by_its_digest() {
     let (named, digest) = pinned.split_once('@').expect("pinned");
     assert!(named == tagged && digest.starts_with("sha256:"), "{pinned}");
     assert_eq!(push(&registry.place), format!("{}@{digest}", registry.place), "the same plugin, again");
-    // as any other client sees it
+    // Check the manifest as any other OCI client sees it.
     let ask = Request::new("GET", format!("/v2/team/tcp/manifests/{digest}"));
     let ask = ask.header("Accept", "application/vnd.oci.image.manifest.v1+json");
     let manifest = registry.http.send(&ask).json();
@@ -135,7 +135,7 @@ fn a_registry_takes_a_plugin_and_gives_it_back_by_its_digest() {
     let layers = manifest["layers"].as_array().expect("layers");
     assert!(layers.len() == 1 && layers[0]["mediaType"] == "application/wasm", "{manifest}");
     assert_eq!(registry.http.get("/v2/team/tcp/tags/list").json()["tags"][0], "1.0");
-    // and the bundle holds the same artifact
+    // The bundle contains the same artifact.
     assert!(author.good(&["pack", "plugins/tcp.wasm", "-o", "b.tar"]).contains(digest));
     author.good(&["pull", &pinned, "--plain-http", "-d", "got", "--key", "team.key.pub"]);
     same(&author, "got");
@@ -143,9 +143,9 @@ fn a_registry_takes_a_plugin_and_gives_it_back_by_its_digest() {
     let other = format!("{}@sha256:{}", registry.place, "0".repeat(64));
     author.refused(&["pull", &other, "--plain-http", "-d", "no"], &["404"]);
     author.refused(&["pull", &pinned, "-d", "no"], &["127.0.0.1: "]);
-    // a registry that gives other bytes: each blob, and the image manifest itself
+    // Corrupt the registry's data: the component blob, then the image manifest.
     let component = layers[0]["digest"].as_str().expect("a digest").to_owned();
-    for (digest, says) in [(component.as_str(), "not what its digest says"), (digest, "muster: ")] {
+    for (digest, says) in [(component.as_str(), "digest mismatch"), (digest, "muster: ")] {
         let hex = digest.strip_prefix("sha256:").expect("a digest");
         let blob = format!("registry/docker/registry/v2/blobs/sha256/{}/{hex}/data", &hex[..2]);
         let good = author.read(&blob);
@@ -177,7 +177,7 @@ fn a_registry_over_tls_is_told_who_asks_and_nobody_else_is() {
     let push = ["push", "plugins/tcp.wasm", place];
     author.refused(&push, &["127.0.0.1: ", "certificate"]);
     let push = [&push[..], &["--ca", &ca]].concat();
-    author.refused(&push, &["wants to know who asks: --user NAME --password-file FILE"]);
+    author.refused(&push, &["requires authentication: pass --user NAME --password-file FILE"]);
     let who = |file| ["--user", "me", "--password-file", file];
     let (code, said) = author.muster(&[&push[..], &who("wrong")].concat());
     assert!(code == Some(1) && said.contains("401") && !said.contains("barley"), "{said}");
@@ -188,10 +188,10 @@ fn a_registry_over_tls_is_told_who_asks_and_nobody_else_is() {
     author.refused(&["pull", &pinned, "--plain-http", "-d", "no"], &["400"]);
 }
 
-/// What a client asked: the first line, and who it said it was.
+/// Received requests: the request line and the `Authorization` header.
 type Asked = Arc<Mutex<Vec<(String, Option<String>)>>>;
 
-/// A server that answers each request with what `answer` makes of it: the head after the version, and the body.
+/// Starts a server that responds with the callback's result: the head after the HTTP version, and the body.
 fn scripted(answer: impl Fn(&str, Option<&str>) -> (String, Vec<u8>) + Send + 'static) -> (u16, Asked) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("bound").port();
@@ -212,7 +212,7 @@ fn scripted(answer: impl Fn(&str, Option<&str>) -> (String, Vec<u8>) + Send + 's
             noted.lock().expect("nobody panicked").push((line.clone(), who.clone()));
             let (status, body) = answer(&line, who.as_deref());
             let length = body.len();
-            // the client may have gone
+            // The client may have disconnected.
             let _ =
                 write!(stream, "HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n");
             let _ = stream.write_all(&body);
@@ -221,7 +221,7 @@ fn scripted(answer: impl Fn(&str, Option<&str>) -> (String, Vec<u8>) + Send + 's
     (port, asked)
 }
 
-/// A registry that gives tokens out and keeps its blobs with somebody else, as the public ones do.
+/// Like public registries, this one issues bearer tokens and redirects blob requests to another host.
 #[test]
 fn a_token_is_fetched_and_stays_with_the_registry() {
     let author = Author::new();

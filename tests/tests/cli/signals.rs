@@ -1,4 +1,4 @@
-//! What a node lives through: hangups, signals that mean something to other servers, outputs that nobody reads.
+//! Signal handling: SIGHUP, signals that other servers use, and closed output pipes.
 
 use muster_tests::node::{START_DEADLINE, command, ready_field};
 use muster_tests::ports::free_port;
@@ -24,7 +24,7 @@ fn a_hangup_reads_log_settings_again_and_ends_nobody() {
     assert!(!node.log().contains("DEBUG"));
     node.write_settings(config.clone().text("log", "level", "debug"));
     node.signal("HUP");
-    says(&node, "were read again");
+    says(&node, "reloaded log settings");
     eventually(SOON, || {
         node.get("/nacos/v1/ns/nonsense");
         node.post("/nacos/v1/ns/instance");
@@ -32,7 +32,7 @@ fn a_hangup_reads_log_settings_again_and_ends_nobody() {
     });
     node.write_settings(config.text("log", "level", "loud"));
     node.signal("HUP");
-    says(&node, "the settings were not read again");
+    says(&node, "failed to reload settings");
     for (signal, name) in [("USR1", "SIGUSR1"), ("USR2", "SIGUSR2"), ("QUIT", "SIGQUIT")] {
         node.signal(signal);
         says(&node, name);
@@ -62,7 +62,7 @@ fn a_node_whose_outputs_nobody_reads_any_more_goes_on() {
 #[test]
 fn two_stop_signals_at_once_drain_the_node() {
     let mut node = Node::start();
-    // Both are pending when it continues, however slow this machine is.
+    // Both signals are pending when the node resumes, however slow the machine is.
     node.pause_while(|| ["INT", "TERM"].into_iter().for_each(|signal| node.signal(signal)));
     assert_eq!(node.wait().code(), Some(0), "{}", node.log());
 }
@@ -74,7 +74,7 @@ fn a_later_stop_signal_ends_a_draining_node_at_once() {
     let config = config.text("http", "grace", "5m").text("http", "request-timeout", "5m");
     let mut node = Process::start(&mut command(&config, folder.path()), Some(folder.path()));
     let line = line_of(&node.log, "muster ready ", START_DEADLINE);
-    // A request whose body never comes keeps the node draining.
+    // A request whose body never arrives keeps the node draining.
     let mut stream = TcpStream::connect(ready_field(&line, "http").expect("an address")).expect("connected");
     let head = "POST /nacos/v1/cs/configs HTTP/1.1\r\nHost: muster\r\nExpect: 100-continue\r\n\
                 Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 9\r\n\r\n";

@@ -1,4 +1,4 @@
-//! Mistakes that people make: each is named for what it is, and none of them keeps a node from starting.
+//! Common user errors: each gets a specific diagnostic, and none prevents a node from starting.
 
 use super::DEADLINE;
 use muster_tests::dns::DnsServer;
@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// What compilers make for wasm32-unknown-unknown and wasm32-wasip1: this one exports a function `check`.
+/// A core module, as built for wasm32-unknown-unknown or wasm32-wasip1, that exports a function `check`.
 const CORE: &[u8] = b"\0asm\x01\0\0\0\x01\x05\x01\x60\0\x01\x7f\x03\x02\x01\0\x07\x09\x01\x05check\0\0\
                       \x0a\x06\x01\x04\0\x41\x01\x0b";
 
@@ -72,7 +72,7 @@ fn a_file_that_a_running_node_leaves_alone_does_not_keep_it_from_starting_again(
             let log = node.log();
             let names = ["forgotten.wasm", "nameless.wasm", "taken.wasm"];
             let warned =
-                |name: &&str| log.lines().any(|line| line.contains("is left alone") && line.contains(*name));
+                |name: &&str| log.lines().any(|line| line.contains("skipping file in plugins.directory") && line.contains(*name));
             hold(names.iter().all(warned), || log.clone())
         });
     };
@@ -109,7 +109,7 @@ fn the_members_of_a_file_are_shown_as_a_node_reads_them() {
     assert!(code == Some(0) && said.contains("127.0.0.2"), "{code:?} {said}");
     for (list, word) in [
         ("127.0.0.1:8848\n2001:db8::7:8848\n", "needs brackets, as in [2001:db8::7]:8848"),
-        ("127.0.0.1:8848\n192.0.2.256:8848\n", "line 2: '192.0.2.256:8848' is no host"),
+        ("127.0.0.1:8848\n192.0.2.256:8848\n", "line 2: '192.0.2.256:8848' is not a host"),
         ("\u{200b}127.0.0.1\n", "U+200B"),
     ] {
         let (code, said) = run(list.as_bytes());
@@ -125,7 +125,7 @@ fn the_environment_says_which_node_is_asked_and_the_answer_names_it() {
         let mut command = Command::new(binary());
         let (status, said) =
             Process::start(command.args(arguments).env("MUSTER_SERVER", &url), None).finish(DEADLINE);
-        assert!(status.success() && said.starts_with(&format!("asked {url}\n")), "{arguments:?}: {said}");
+        assert!(status.success() && said.starts_with(&format!("server: {url}\n")), "{arguments:?}: {said}");
     }
     let (_, help) = muster(&["plugin", "status", "--help"]);
     assert!(help.contains("MUSTER_SERVER"), "{help}");
@@ -139,14 +139,14 @@ fn fuzzing_says_that_the_good_target_does_not_pass_any_more() {
     let target = format!("127.0.0.1:{}", good.port);
     let (code, said) = muster(&["plugin", "record", "HTTP", "--target", &target, "--out", &file]);
     assert_eq!(code, Some(0), "{said}");
-    // as if the plugin had changed its mind about 200
+    // Simulate a plugin that no longer accepts the recorded response.
     let text = std::fs::read_to_string(&trace).expect("a trace").replace("\"status\":200", "\"status\":500");
     std::fs::write(&trace, text).expect("written");
     let (code, said) = muster(&["plugin", "fuzz", "HTTP", &file, "--runs", "10"]);
     assert!(
-        code == Some(1) && said.contains("does not pass any more: failed-now http.status"),
+        code == Some(1) && said.contains("no longer passes: failed-now http.status"),
         "{code:?} {said}"
     );
     let what_to_do = format!("muster plugin record HTTP --target HOST:PORT --out {file}");
-    assert!(said.contains(&what_to_do) && said.contains("nothing else was tried"), "{said}");
+    assert!(said.contains(&what_to_do) && said.contains("no mutations were run"), "{said}");
 }

@@ -1,4 +1,4 @@
-//! Who signed a plugin, and what a node makes of it.
+//! Plugin signatures and how a node enforces them.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,16 +10,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-/// What the plugin of these tests may do: the bundled TCP check as it was kept, under its own name.
+/// Manifest of the test plugin: an archived build of the bundled TCP check, under its own name.
 const MANIFEST: &str = "[plugin]\nname = \"TCP\"\nkind = \"health-check\"\n\n[grants]\ndial = true\n";
 
-/// A folder with a plugin, a key and its signature.
+/// A directory with a plugin, a signing key and a signature.
 pub(super) struct Author {
     folder: TempDir,
 }
 
 impl Author {
-    /// With the plugin, signed by `team.key`.
+    /// Creates the directory and signs the plugin with `team.key`.
     pub(super) fn new() -> Self {
         let folder = TempDir::with_prefix("muster-trust-").expect("a temporary folder");
         let plugins = folder.path().join("plugins");
@@ -48,7 +48,7 @@ impl Author {
         std::fs::write(self.path(name), bytes).expect("written");
     }
 
-    /// Runs `muster plugin …` in the folder: exit code, and what it wrote.
+    /// Runs `muster plugin …` in the directory. Returns the exit code and the output.
     pub(super) fn muster(&self, arguments: &[&str]) -> (Option<i32>, String) {
         let mut command = Command::new(binary());
         command.arg("plugin").args(arguments).current_dir(self.folder.path());
@@ -71,12 +71,12 @@ impl Author {
         }
     }
 
-    /// The public key, as it goes into the settings.
+    /// Returns the public key in the format used in the settings.
     pub(super) fn key(&self) -> String {
         self.text("team.key.pub").trim().to_owned()
     }
 
-    /// Settings of a node that has the folder's plugins and trusts the key.
+    /// Returns settings for a node that loads these plugins and trusts the key.
     fn node(&self) -> Config {
         Config::new()
             .text("plugins", "directory", &self.path("plugins").to_string_lossy())
@@ -84,7 +84,7 @@ impl Author {
             .set("plugins", "trust-keys", &format!("[{:?}]", self.key()))
     }
 
-    /// Starts a node, which has to end with the words; nothing may have been compiled.
+    /// Asserts that a node exits at startup with the given messages, without compiling anything.
     #[track_caller]
     fn no_node(&self, config: Config, words: &[&str]) {
         let folder = TempDir::with_prefix("muster-refused-").expect("a temporary folder");
@@ -112,7 +112,7 @@ fn component() -> Vec<u8> {
     std::fs::read(path).expect("a component of the museum")
 }
 
-/// The digest as coreutils computes it.
+/// Computes the digest with coreutils.
 fn sha256(path: &Path) -> String {
     let out = Command::new("sha256sum").arg(path).output().expect("sha256sum");
     String::from_utf8_lossy(&out.stdout).split(' ').next().expect("a digest").to_owned()
@@ -141,9 +141,9 @@ fn a_signature_is_of_both_files_in_the_form_that_is_documented() {
     author.good(&["verify", "plugins/tcp.wasm"]);
     let said = author.good(&["verify", "plugins/tcp.wasm", "--key", "team.key.pub"]);
     assert!(said.contains("trusted, team"), "{said}");
-    author.refused(&["keygen", "team.key"], &["is there already"]);
-    author.refused(&["sign", "TCP", "--key", "team.key"], &["part of this program"]);
-    // a reviewer signs too, and either is enough
+    author.refused(&["keygen", "team.key"], &["already exists"]);
+    author.refused(&["sign", "TCP", "--key", "team.key"], &["a bundled plugin"]);
+    // A reviewer adds a second signature; either one is sufficient.
     author.good(&["keygen", "review.key", "--name", "the reviewers"]);
     author.good(&["sign", "plugins/tcp.wasm", "--key", "review.key"]);
     for key in ["team.key.pub", "review.key.pub"] {
@@ -152,7 +152,7 @@ fn a_signature_is_of_both_files_in_the_form_that_is_documented() {
     author.good(&["keygen", "other.key"]);
     author.refused(
         &["verify", "plugins/tcp.wasm", "--key", "other.key.pub"],
-        &["no such key", "trust-keys = [\"ed25519:"],
+        &["not in plugins.trust-keys", "trust-keys = [\"ed25519:"],
     );
 }
 
@@ -164,14 +164,14 @@ fn a_node_takes_what_a_trusted_key_signed_and_nothing_that_was_changed() {
     let node = Node::with(author.node());
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
     drop(node);
-    let wrong = ["tcp.wasm", "the signature by ed25519:", "is not of these files", "muster plugin sign"];
+    let wrong = ["tcp.wasm", "the signature by ed25519:", "does not match these files", "muster plugin sign"];
     let any = |author: &Author| author.node().set("plugins", "trust-keys", "[]");
     let mut changed = wasm.clone();
-    changed.extend(*b"\x00\x02\x01x"); // a custom section: it would run as before
+    changed.extend(*b"\x00\x02\x01x"); // A custom section does not change behaviour.
     author.write("plugins/tcp.wasm", changed);
     author.no_node(author.node(), &wrong);
     author.no_node(any(&author), &wrong);
-    author.refused(&["verify", "plugins/tcp.wasm"], &["is not of these files"]);
+    author.refused(&["verify", "plugins/tcp.wasm"], &["does not match these files"]);
     author.write("plugins/tcp.wasm", &wasm);
     author.write("plugins/tcp.toml", manifest.replace("dial = true", "dial = true # and more"));
     author.no_node(author.node(), &wrong);
@@ -183,16 +183,16 @@ fn a_node_takes_what_a_trusted_key_signed_and_nothing_that_was_changed() {
     author.write("plugins/tcp.sig", format!("{flipped} {}\n", STANDARD.encode(bytes)));
     author.no_node(author.node(), &wrong);
     author.write("plugins/tcp.sig", "nonsense");
-    author.no_node(author.node(), &["signature file cannot be used"]);
+    author.no_node(author.node(), &["invalid signature file"]);
     std::fs::remove_file(author.path("plugins/tcp.sig")).expect("removed");
     author.no_node(author.node(), &["it is not signed", "muster plugin sign", "unsigned = \"warn\""]);
     author.good(&["keygen", "other.key"]);
     author.good(&["sign", "plugins/tcp.wasm", "--key", "other.key"]);
-    author.no_node(author.node(), &["no such key", "trust-keys = [\"ed25519:"]);
-    // the same with a policy that lets it pass
+    author.no_node(author.node(), &["not in plugins.trust-keys", "trust-keys = [\"ed25519:"]);
+    // With a permissive policy the same plugin loads.
     let node = Node::with(author.node().text("plugins", "unsigned", "warn"));
     muster_tests::eventually(START_DEADLINE, || {
-        muster_tests::wait::hold(node.log().contains("nobody signed it who is trusted"), || node.log())
+        muster_tests::wait::hold(node.log().contains("without a trusted signature"), || node.log())
     });
 }
 
@@ -205,7 +205,7 @@ fn a_member_of_a_cluster_cannot_allow_what_is_not_signed() {
         )
     };
     let (good, said) = super::check(&config("allow"));
-    assert!(!good && said.contains("plugins.unsigned: \"allow\" is for a node that is alone"), "{said}");
+    assert!(!good && said.contains("plugins.unsigned: \"allow\" is only for standalone nodes"), "{said}");
     let (good, said) = super::check("[plugins]\ntrust-keys = [\"ed25519:short\"]\n");
     assert!(!good && said.contains("plugins.trust-keys: must be a list of public keys"), "{said}");
 }
@@ -218,11 +218,11 @@ fn inspect_says_who_signed() {
     assert!(said.contains("trusted, team") && said.contains("package   sha256:"), "{said}");
     author.write("plugins/tcp.toml", format!("{MANIFEST}\n"));
     let said = author.good(&["inspect", "plugins/tcp.wasm"]);
-    assert!(said.contains("WRONG, is not of these files"), "{said}");
+    assert!(said.contains("INVALID, does not match these files"), "{said}");
     let said = author.good(&["inspect", "plugins/tcp.wasm", "--json"]);
     assert!(said.contains("\"good\": false"), "{said}");
     let said = author.good(&["inspect", "TCP"]);
-    assert!(said.contains("part of this program"), "{said}");
+    assert!(said.contains("a bundled plugin"), "{said}");
 }
 
 #[test]
@@ -241,16 +241,16 @@ fn a_version_that_asks_for_more_is_seen_before_it_is_used() {
         "+ grants.wasi-sockets = true",
         "+ limits.memory = 33554432 bytes, was 8388608 bytes",
         "- limits.cpu = 10ms, was 50ms",
-        "asks for more",
+        "requests additional capabilities",
         "package    sha256:",
     ] {
         assert!(said.contains(line), "no {line:?} in {said}");
     }
     let said = author.good(&["diff", "old.wasm", "less.wasm"]);
-    assert!(said.contains("- limits.memory") && said.contains("asks for no more"), "{said}");
+    assert!(said.contains("- limits.memory") && said.contains("requests no additional capabilities"), "{said}");
     let said = author.good(&["diff", "old.wasm", "old.wasm", "--json"]);
     assert!(said.contains("\"more\": false"), "{said}");
-    // the museum's TCP beside the one of this program
+    // Compare the archived TCP plugin with the bundled one.
     let (code, said) = author.muster(&["diff", "TCP", "more.wasm"]);
     assert!(code == Some(1) && said.contains("wasi-sockets"), "{said}");
 }
@@ -270,18 +270,18 @@ fn a_node_that_runs_takes_only_what_is_trusted_and_no_more_than_was_approved() {
             ["install", file, "--wait", "--server", &server].into_iter().chain(approve).collect();
         author.muster(&arguments)
     };
-    // what a version is approved by, as `diff` says
+    // The digest to approve, as printed by `diff`.
     let digest = |file: &str| {
         let (_, said) = author.muster(&["diff", "TCP", file]);
         let line = said.lines().find_map(|line| line.strip_prefix("package")).expect("a digest");
         line.trim().to_owned()
     };
     let sign = |file: &str| author.good(&["sign", file, "--key", "team.key"]);
-    // the bundled one is active
+    // The bundled version is active.
     let first = digest("plugins/tcp.wasm");
     let (code, said) = install("plugins/tcp.wasm", Some(&first));
     assert_eq!(code, Some(0), "{said}");
-    // the same behaviour in other bytes, which wants more memory
+    // Same behaviour, different bytes, and a higher memory limit.
     let mut component = component();
     component.extend(*b"\x00\x02\x01y");
     author.write("more.wasm", component);
@@ -294,12 +294,12 @@ fn a_node_that_runs_takes_only_what_is_trusted_and_no_more_than_was_approved() {
     let more = digest("more.wasm");
     assert!(said.contains(&format!("--approve {more}")), "{said}");
     let (code, said) = install("more.wasm", Some(&first));
-    assert!(code == Some(1) && said.contains("asks for more"), "another version was approved: {said}");
+    assert!(code == Some(1) && said.contains("requests more capabilities"), "another version was approved: {said}");
     let (code, said) = install("more.wasm", Some(&more));
     assert_eq!(code, Some(0), "{said}");
     author.write("more.toml", author.text("more.toml") + "# and more\n");
     let (code, said) = install("more.wasm", Some(&more));
-    assert!(code == Some(1) && said.contains("is not of these files"), "{said}");
+    assert!(code == Some(1) && said.contains("does not match these files"), "{said}");
     let said = author.good(&["status", "TCP", "--server", &server]);
     assert!(said.contains("active"), "{said}");
 }
@@ -323,12 +323,12 @@ fn what_was_installed_is_looked_at_again_at_the_next_start() {
     node.stop();
     node.start_again();
     node.stop();
-    // the key is trusted no more
+    // The key is no longer trusted.
     author.good(&["keygen", "other.key"]);
     let other = author.text("other.key.pub").trim().to_owned();
     let config = trusting(&other).with_port(muster_tests::ports::free_port);
     let mut process = Process::start(&mut command(&config, node.folder()), None);
     let (code, said) = ended(&mut process);
-    assert!(code == Some(2) && said.contains("no such key"), "{code:?} {said}");
+    assert!(code == Some(2) && said.contains("not in plugins.trust-keys"), "{code:?} {said}");
     node.start_again_with(trusting(&author.key()));
 }

@@ -1,4 +1,4 @@
-//! Registering and asking.
+//! Registration and queries.
 
 use crate::common::{SOON, info, keeper, listed, node, pair, secs, up, wait_listed};
 use muster_tests::client::{Client, Lacks, Outcome, Sdk};
@@ -6,7 +6,7 @@ use muster_tests::wait::hold;
 use muster_tests::{addr, eventually, name};
 use serde_json::{Value, json};
 
-/// Everything an SDK says of an instance arrives, and other clients of its kind find it.
+/// All instance fields reach the node, and another client of the same SDK finds the instance.
 pub(crate) fn register(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, group, ip) = (name("orders"), name("GROUP"), addr());
@@ -26,7 +26,7 @@ pub(crate) fn register(sdk: &'static Sdk) -> Outcome {
     pair.consumer.wait_list(&json!({"service": s}), SOON, &[])
 }
 
-/// Several instances in one request; the next such request replaces them all.
+/// A batch registers several instances, and the next batch replaces them all.
 pub(crate) fn batch_register(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, ips) = (name("orders"), [addr(), addr(), addr()]);
@@ -61,7 +61,7 @@ pub(crate) fn cluster_filter(sdk: &'static Sdk) -> Outcome {
     let (s, east, west) = (name("orders"), addr(), addr());
     let of = |ip: &str, cluster: &str| json!({"service": s, "ip": ip, "port": 8080, "cluster": cluster});
     pair.provider.tell("register", of(&east, "east"))?;
-    // another client: over gRPC a client has one instance of a service
+    // Use a second client: over gRPC a client has one instance per service.
     pair.consumer.tell("register", of(&west, "west"))?;
     let asks = |client: &Client, clusters: Value, wanted: &[String]| {
         client.wait_list(&json!({"service": s, "clusters": clusters}), SOON, wanted)
@@ -75,7 +75,7 @@ pub(crate) fn cluster_filter(sdk: &'static Sdk) -> Outcome {
 pub(crate) fn health_filter(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, ill, well) = (name("orders"), addr(), addr());
-    // without beats it is ill after the second it asks for, and stays listed
+    // Without heartbeats it becomes unhealthy after one second, but stays listed.
     let impatient = "preserved.heart.beat.interval%3D500%2Cpreserved.heart.beat.timeout%3D1000\
         %2Cpreserved.ip.delete.timeout%3D600000";
     node().post(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ill}&port=1&metadata={impatient}")).ok();
@@ -86,7 +86,7 @@ pub(crate) fn health_filter(sdk: &'static Sdk) -> Outcome {
     pair.consumer.wait_list(&json!({"service": s, "healthy": true}), SOON, &all[1..])
 }
 
-/// Pages of two: each service is on exactly one of them, and every page tells how many there are.
+/// With a page size of two, each service is on exactly one page and every page has the total count.
 pub(crate) fn paging(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let group = name("GROUP");

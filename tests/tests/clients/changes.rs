@@ -1,4 +1,4 @@
-//! Subscribing. N194, N250, N259, N265.
+//! Subscriptions. N194, N250, N259, N265.
 
 use crate::common::{SOON, node, pair, secs, up, wait_listed};
 use muster_tests::client::{Client, Hears, Outcome, Sdk};
@@ -7,15 +7,15 @@ use muster_tests::{Clock, addr, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
-/// A change that is pushed is heard within this time.
+/// A pushed change arrives within this time.
 const PUSHED: Duration = Duration::from_millis(1500);
 
-/// How many changes are tried, and how many of them must be heard in time. A subscriber that polled
-/// every 6 s or more would not come that far by chance; a busy machine may delay some.
+/// Number of changes made, and how many must arrive in time. A subscriber that polls every 6 s or more would
+/// not pass by chance, while a busy machine may delay some pushes.
 const TRIES: usize = 8;
 const IN_TIME: usize = 3;
 
-/// Subscribes and waits until the subscription works, whether the SDK tells of it or not.
+/// Subscribes and waits for the initial notification, if the SDK sends one.
 #[track_caller]
 pub(crate) fn follow(consumer: &Client, service: &str, now: &[String]) -> Outcome {
     consumer.subscribe(service)?;
@@ -25,7 +25,7 @@ pub(crate) fn follow(consumer: &Client, service: &str, now: &[String]) -> Outcom
     Ok(())
 }
 
-/// Every change is heard; where it is pushed, soon.
+/// The subscriber is notified of every change, promptly if by push.
 pub(crate) fn subscribe(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, first, second) = (name("orders"), addr(), addr());
@@ -37,7 +37,7 @@ pub(crate) fn subscribe(sdk: &'static Sdk) -> Outcome {
     let mut times = Vec::new();
     for turn in 0..TRIES {
         let clock = Clock::start();
-        // the consumer's own instance: over gRPC a client has one instance of a service
+        // The consumer registers it, since over gRPC a client has one instance per service.
         if turn % 2 == 0 {
             pair.consumer.register(&s, &second, 8080)?;
             pair.consumer.wait_change(&s, SOON, &two);
@@ -55,7 +55,7 @@ pub(crate) fn subscribe(sdk: &'static Sdk) -> Outcome {
     Ok(())
 }
 
-/// After unsubscribing nothing is heard that another subscriber hears.
+/// After unsubscribing, a client misses a change that another subscriber receives.
 pub(crate) fn unsubscribe(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, first, second) = (name("orders"), addr(), addr());
@@ -75,7 +75,7 @@ pub(crate) fn unsubscribe(sdk: &'static Sdk) -> Outcome {
     Ok(())
 }
 
-/// The same instance with other metadata.
+/// A subscriber is notified when only the metadata changes.
 pub(crate) fn metadata(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, ip) = (name("orders"), addr());

@@ -1,4 +1,4 @@
-//! What the scenarios share.
+//! Helpers shared by the scenarios.
 
 use muster_tests::client::{Client, Sdk};
 use muster_tests::udp::hosts;
@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-/// How long something that happens at once may take on a machine that starts JVMs beside it.
+/// Timeout for an immediate effect on a machine that is also starting JVMs.
 pub(crate) const SOON: Duration = Duration::from_secs(25);
 
-/// Room for an instance registered over HTTP that must outlive its test without sending beats.
+/// Metadata that lets an HTTP instance outlive its test without heartbeats.
 pub(crate) const LASTING: &str =
     "preserved.heart.beat.timeout%3D600000%2Cpreserved.ip.delete.timeout%3D600000";
 
@@ -20,7 +20,7 @@ pub(crate) fn secs(seconds: f64) -> Duration {
     Duration::from_secs_f64(seconds)
 }
 
-/// The node of all tests that do not stop it.
+/// Returns the node shared by all tests that do not stop it.
 pub(crate) fn node() -> &'static Node {
     static NODE: OnceLock<Node> = OnceLock::new();
     NODE.get_or_init(Node::start)
@@ -33,13 +33,13 @@ pub(crate) struct Pair {
     pub(crate) consumer: Client,
 }
 
-/// The pair that the tests of one SDK share for as long as one of them runs.
+/// Returns the pair that the running tests of one SDK share.
 #[track_caller]
 pub(crate) fn pair(sdk: &'static Sdk) -> Arc<Pair> {
     type Shared = BTreeMap<&'static str, Arc<Mutex<Weak<Pair>>>>;
     static PAIRS: Mutex<Shared> = Mutex::new(BTreeMap::new());
     let of_sdk = PAIRS.lock().unwrap_or_else(PoisonError::into_inner).entry(sdk.name).or_default().clone();
-    // held while it starts: who asks meanwhile gets the same pair
+    // Held during startup, so that concurrent callers get the same pair.
     let mut shared = of_sdk.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(pair) = shared.upgrade() {
         return pair;
@@ -51,8 +51,8 @@ pub(crate) fn pair(sdk: &'static Sdk) -> Arc<Pair> {
     pair
 }
 
-/// Puts an instance into the service that stays: some SDKs never show an empty list, they keep the
-/// last one that was not. Gives `ip:port=healthy`.
+/// Registers a long-lived instance and returns its `ip:port=healthy`. Some SDKs ignore an empty list and keep
+/// the last non-empty one.
 #[track_caller]
 pub(crate) fn keeper(node: &Node, service: &str, namespace: &str, ip: &str) -> String {
     let query = format!("serviceName={service}&ip={ip}&port=1&namespaceId={namespace}&metadata={LASTING}");
@@ -60,7 +60,7 @@ pub(crate) fn keeper(node: &Node, service: &str, namespace: &str, ip: &str) -> S
     format!("{ip}:1=true")
 }
 
-/// The hosts of a service as the node lists them over HTTP, in full.
+/// Returns the full instance list from the HTTP API.
 #[track_caller]
 pub(crate) fn info(node: &Node, query: &str) -> Value {
     node.get(format!("/nacos/v1/ns/instance/list?{query}")).json()
@@ -72,7 +72,7 @@ pub(crate) fn listed(node: &Node, service: &str) -> Vec<String> {
     hosts(&info(node, &format!("serviceName={service}")))
 }
 
-/// Waits until the node lists exactly these.
+/// Waits until the node lists exactly these hosts.
 #[track_caller]
 pub(crate) fn wait_listed(node: &Node, service: &str, deadline: Duration, wanted: &[String]) {
     eventually(deadline, || {

@@ -1,4 +1,4 @@
-//! Configurations: what SDKs publish, read and hear.
+//! Publishing, reading and listening to configurations through the SDKs.
 
 use crate::common::{SOON, node, pair, secs};
 use muster_tests::client::{Client, Outcome, Sdk};
@@ -8,7 +8,7 @@ use muster_tests::{Config, Node, Proxy, encode, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
-/// The SDK for Rust asks again for everything that it listens to every 60 s, and not when it has reconnected.
+/// The Rust SDK resynchronizes its listeners every 60 s, not on reconnect.
 const AGAIN: Duration = Duration::from_secs(90);
 
 fn stored(node: &Node, id: &str) -> muster_tests::Reply {
@@ -29,7 +29,7 @@ fn hears(client: &Client, id: &str, text: &str, deadline: Duration) {
     });
 }
 
-/// What one publishes another reads, byte for byte, and what is removed is gone.
+/// Another client reads published content byte for byte, and a removed configuration is gone.
 pub(crate) fn configure(sdk: &'static Sdk) -> Outcome {
     let (pair, id, text) = (pair(sdk), name("app.yaml"), "a: 1\r\nb: ü \u{1F600}%+&=\n");
     pair.provider.tell("publish", json!({"config": id, "text": text, "type": "yaml"}))?;
@@ -40,8 +40,8 @@ pub(crate) fn configure(sdk: &'static Sdk) -> Outcome {
     Ok(())
 }
 
-/// Listens, and waits until the client has the text, and said so or told its listener: some SDKs lose what changes before
-/// that until they ask again.
+/// Adds a listener and waits until the client has the current content. Some SDKs miss earlier changes until
+/// their next resync.
 fn follow(client: &Client, node: &Node, id: &str) -> Outcome {
     client.tell("listen", json!({"config": id}))?;
     let found = stored(node, id);
@@ -55,7 +55,7 @@ fn follow(client: &Client, node: &Node, id: &str) -> Outcome {
     Ok(())
 }
 
-/// A listener hears each new text.
+/// A listener is notified of each new content.
 pub(crate) fn listen(sdk: &'static Sdk) -> Outcome {
     let (pair, id) = (pair(sdk), name("app.yaml"));
     publish(node(), &id, "a: 0");
@@ -67,7 +67,7 @@ pub(crate) fn listen(sdk: &'static Sdk) -> Outcome {
     Ok(())
 }
 
-/// What changed while the node was away or could not be reached is heard afterwards, and so is what comes later.
+/// A listener receives changes made during a disconnect, and changes made after a node restart.
 pub(crate) fn listens_on(sdk: &'static Sdk) -> Outcome {
     let bind = format!("127.0.0.1:{}", free_port());
     let mut node = Node::with(Config::new().text("http", "bind", &bind));

@@ -1,4 +1,4 @@
-//! All SDKs at once in one service: each registers, all hear.
+//! Interoperability: all SDKs register in and subscribe to one service.
 
 use crate::common::{SOON, keeper, node, secs, up};
 use muster_tests::client::{ALL, Client, Hears, Lacks, Outcome, Sdk};
@@ -9,14 +9,14 @@ use std::panic::catch_unwind;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// A pushed change is heard within this time.
+/// A pushed change arrives within this time.
 const PUSHED: Duration = Duration::from_millis(1500);
 
-/// How often each registers and leaves, until all have once heard of it in time: a machine that is
-/// busy with the others' programs may be late.
+/// Maximum attempts per provider for every subscriber to be notified in time once. A busy machine may delay
+/// some.
 const ROUNDS: usize = 4;
 
-/// How soon a subscriber heard of a provider's changes, at best; `None` when it missed one.
+/// Lowest latency from a provider's change to a subscriber; `None` if a change was missed.
 struct Heard {
     provider: &'static Sdk,
     consumer: &'static Sdk,
@@ -30,10 +30,10 @@ impl Heard {
     }
 }
 
-/// Done once for the tests of all SDKs; empty when it could not be done.
+/// Measures once for the tests of all SDKs. Empty if the measurement failed.
 fn heard() -> &'static [Heard] {
     static HEARD: OnceLock<Vec<Heard>> = OnceLock::new();
-    // the panic is shown with the test that came first
+    // A panic is reported with the first test.
     HEARD.get_or_init(|| catch_unwind(meet).ok().and_then(Result::ok).unwrap_or_default())
 }
 
@@ -74,7 +74,7 @@ fn meet() -> Result<Vec<Heard>, Lacks> {
     Ok(heard)
 }
 
-/// Waits until all have heard this list, and keeps the best time of each.
+/// Waits until all clients have received this list, and keeps the lowest latency of each.
 fn listen(clients: &[Client], service: &str, wanted: &[String], best: &mut [Option<Duration>]) {
     let clock = Clock::start();
     let mut missing: Vec<usize> = (0..clients.len()).collect();
@@ -94,7 +94,7 @@ fn listen(clients: &[Client], service: &str, wanted: &[String], best: &mut [Opti
     }
 }
 
-/// All registered at once: every SDK lists every other's.
+/// With all registered at once, every SDK lists the instances of all others.
 #[track_caller]
 fn everyone_lists(clients: &[Client], service: &str, stays: String) -> Outcome {
     let mut wanted = vec![stays];
@@ -125,13 +125,13 @@ fn all_in_time(of: impl Fn(&Heard) -> bool) {
     assert!(late.is_empty(), "{late:#?}");
 }
 
-/// Subscribers of every SDK hear of what this one registers.
+/// Subscribers of every SDK are notified of this SDK's instances.
 pub(crate) fn is_seen_by_all(sdk: &'static Sdk) -> Outcome {
     all_in_time(|heard| heard.provider.name == sdk.name);
     Ok(())
 }
 
-/// This SDK's subscribers hear of what every SDK registers.
+/// This SDK's subscribers are notified of every SDK's instances.
 pub(crate) fn hears_all(sdk: &'static Sdk) -> Outcome {
     all_in_time(|heard| heard.consumer.name == sdk.name);
     Ok(())

@@ -1,4 +1,4 @@
-//! Fuzzy watch, of 3.x SDKs.
+//! Fuzzy watch in the 3.x SDKs.
 
 use crate::common::{SOON, pair, secs};
 use muster_tests::client::{Client, JAVA_3};
@@ -9,8 +9,8 @@ use serde_json::json;
 const ADDED: &str = "ADD_SERVICE";
 const DELETED: &str = "DELETE_SERVICE";
 
-/// Hears of the services whose names match: of those that are there, of one that comes and of one that
-/// goes; and of no other. N269, N270, N272, N276, N278.
+/// Covers existing, added and deleted services, and ignores names that do not match. N269, N270, N272, N276,
+/// N278.
 #[test]
 fn n270_n276_java_3_hears_of_services_that_match_a_pattern() {
     let pair = pair(&JAVA_3);
@@ -36,7 +36,6 @@ fn n270_n276_java_3_hears_of_services_that_match_a_pattern() {
     heard(&other, &[]);
 }
 
-/// The same of configurations.
 #[test]
 fn c093_c094_java_3_hears_of_configurations_that_match_a_pattern() {
     let pair = pair(&JAVA_3);
@@ -61,11 +60,10 @@ fn c093_c094_java_3_hears_of_configurations_that_match_a_pattern() {
     heard(&comes, &["ADD_CONFIG", "DELETE_CONFIG"]);
 }
 
-/// What has gone while the connection was broken is told after it; nacos-client 3.2.1 overlooks it in the
-/// difference. N275.
+/// The deletion is sent after the reconnect, because nacos-client 3.2.1 overlooks it in the diff. N275.
 #[test]
 fn n275_java_3_hears_of_a_service_that_went_while_its_connection_was_broken() {
-    // after a start, deletions would be held
+    // Deletions would otherwise be held back after startup.
     let node = Node::with(Config::new().text("naming", "restart-hold", "0s"));
     let proxy = Proxy::before(node.port());
     let [provider, consumer] = Client::start_all([(&JAVA_3, node.port(), ""), (&JAVA_3, proxy.port(), "")]);

@@ -1,4 +1,4 @@
-//! The bundled `GRPC` check against a gRPC server that others wrote.
+//! The bundled `GRPC` check against a third-party gRPC server.
 
 use crate::common::secs;
 use muster_tests::config::Config;
@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// The server in Python, and a node that checks it.
+/// The Python server and a node that checks it.
 struct Scene {
     server: Process,
     _home: TempDir,
@@ -31,7 +31,7 @@ impl Scene {
         Self { server, _home: home, port, node }
     }
 
-    /// A service with the server as its only instance, checked with these settings.
+    /// Creates a service with the server as its only instance and these check settings.
     fn register(&self, settings: &Value) -> String {
         let (node, port, service) = (&self.node, &self.port, name("rpc"));
         node.post(format!("/nacos/v1/ns/service?serviceName={service}")).ok();
@@ -44,7 +44,7 @@ impl Scene {
         service
     }
 
-    /// Waits until its last check ended like this. Answers the message.
+    /// Waits for a probe with this outcome and code, and returns its message.
     fn wait(&self, service: &str, outcome: &str, code: &str) -> String {
         let query = format!("serviceName={service}&ip=127.0.0.1&port={}", self.port);
         eventually(secs(30.0), || {
@@ -92,11 +92,11 @@ fn a_server_that_wants_certificates_is_checked_over_mutual_tls() {
     let why = scene.wait(&stranger, "failed", "grpc.tls");
     assert!(why.contains("client certificate") && why.contains("\"tls-certificate\""), "{why}");
     let why = scene.wait(&trusting, "failed", "grpc.tls");
-    assert!(why.contains("belongs into the setting \"tls-ca\""), "{why}");
+    assert!(why.contains("add a private CA to the setting \"tls-ca\""), "{why}");
     scene.wait(&plain, "failed", "grpc.closed");
-    // a secret that was changed counts without a restart
+    // A changed secret takes effect without a restart.
     files.write("ca.pem", &issuer().pem());
     scene.node.signal("HUP");
     let why = scene.wait(&known, "failed", "grpc.tls");
-    assert!(why.contains("issued by nobody in the setting \"tls-ca\""), "{why}");
+    assert!(why.contains("not issued by a CA in the setting \"tls-ca\""), "{why}");
 }

@@ -7,12 +7,12 @@ use muster_tests::{addr, name};
 use serde_json::json;
 use std::net::TcpListener;
 
-/// A persistent instance outlives its client, and any client takes it out.
+/// A persistent instance outlives its client, and any client can deregister it.
 pub(crate) fn persistent(sdk: &'static Sdk) -> Outcome {
     let port = node().port();
     let [provider, consumer] = Client::start_all([(sdk, port, ""), (sdk, port, "")]);
     let (s, mortal, ip) = (name("orders"), name("mortal"), addr());
-    // the node dials it to see whether it is well
+    // The node's health check connects to it.
     let target = TcpListener::bind((ip.as_str(), 0)).expect("loopback");
     let target = target.local_addr().expect("bound").port();
     let what = json!({"service": s, "ip": ip, "port": target, "ephemeral": false});
@@ -24,7 +24,7 @@ pub(crate) fn persistent(sdk: &'static Sdk) -> Outcome {
     wait_listed(node(), &mortal, SOON, &[up(&ip, 1)]);
     provider.kill();
     if sdk.transport == Transport::Grpc {
-        // the client's death has been noticed
+        // Wait until the node has detected the disconnect.
         wait_listed(node(), &mortal, SOON, &[]);
     }
     never(secs(3.0), || {
@@ -36,14 +36,14 @@ pub(crate) fn persistent(sdk: &'static Sdk) -> Outcome {
     Ok(())
 }
 
-/// Neither sees or hears what the other registers under the same name.
+/// Services with the same name in two namespaces are isolated.
 pub(crate) fn namespaces(sdk: &'static Sdk) -> Outcome {
     let (port, other) = (node().port(), name("ns"));
     let [here, there] = Client::start_all([(sdk, port, "public"), (sdk, port, &other)]);
     let (s, ours, theirs) = (name("orders"), addr(), addr());
     here.register(&s, &ours, 8080)?;
     wait_listed(node(), &s, SOON, &[up(&ours, 8080)]);
-    // before anything is listed: what an SDK has in its cache is no change to it
+    // Subscribe before any query: an SDK does not notify of what is already in its cache.
     crate::changes::follow(&here, &s, &[up(&ours, 8080)])?;
     assert!(there.list(json!({"service": s}))?.is_empty(), "another namespace");
     there.register(&s, &theirs, 9090)?;

@@ -1,11 +1,11 @@
-//! What keeps an instance, and what its client's end does to it.
+//! Lifetime of ephemeral instances.
 
 use crate::common::{SOON, keeper, listed, node, pair, secs, up, wait_listed};
 use muster_tests::client::{Client, Outcome, Sdk, Transport};
 use muster_tests::{Clock, addr, assert_timer, name, wait};
 
-/// Healthy at every look for longer than silence would be tolerated. Over gRPC there are no beats:
-/// the connection keeps it. N103, N225.
+/// The instance stays healthy for longer than the heartbeat timeout. Over gRPC the connection keeps it alive.
+/// N103, N225.
 pub(crate) fn keeps(sdk: &'static Sdk) -> Outcome {
     let pair = pair(sdk);
     let (s, ip) = (name("orders"), addr());
@@ -19,9 +19,9 @@ pub(crate) fn keeps(sdk: &'static Sdk) -> Outcome {
     Ok(())
 }
 
-/// Over gRPC its instances go with its connection, at once (N235, N236, N248, N255). Over HTTP the
-/// last beat was up to 5 s before, so 10 to 20 s later (and a look every 5 s) it is unhealthy, and
-/// 25 to 35 s later gone.
+/// Over gRPC, instances are removed as soon as the connection closes (N235, N236, N248, N255). Over HTTP the
+/// last heartbeat was up to 5 s earlier and expiry runs every 5 s, so the instance is unhealthy after 10 to
+/// 20 s and removed after 25 to 35 s.
 pub(crate) fn dies(sdk: &'static Sdk) -> Outcome {
     let (s, stays, ip) = (name("orders"), addr(), addr());
     let stays = keeper(node(), &s, "public", &stays);

@@ -1,4 +1,4 @@
-//! SDKs on a node where one has to log in.
+//! SDKs against a node that requires authentication.
 
 use crate::changes::follow;
 use crate::common::{secs, up};
@@ -12,15 +12,14 @@ use muster_tests::{Clock, Cluster, Config, Grpc, Node, Request, addr, eventually
 use serde_json::json;
 use std::time::Duration;
 
-/// How long a login lasts.
 const LIFE: Duration = Duration::from_secs(60);
-/// The SDKs for Java log in again once a minute at most, others when a login would have ended.
+/// The Java SDKs log in at most once a minute; the others when the token is due to expire.
 const AGAIN: Duration = Duration::from_secs(100);
 
 /// The only namespace that the applications have a permission for.
 const NAMESPACE: &str = "team-a";
 
-/// What a client has registered, and the configuration that it publishes.
+/// A client with its instance and its configuration.
 struct Used {
     client: Client,
     service: String,
@@ -44,7 +43,7 @@ impl Used {
         hold(listed.contains(&up(&self.ip, 8080)), || format!("{}: {listed:?}", self.client.sdk.name))
     }
 
-    /// Publishes, reads, and is listed; also when that takes a new login.
+    /// Asserts that the client can publish and read and is listed, allowing time for a new login.
     fn works(&self, node: &Node, text: &str) {
         let Self { client, config, .. } = self;
         eventually(AGAIN, || {
@@ -53,7 +52,7 @@ impl Used {
             let read = client.attempt("read", json!({"config": config}));
             hold(read == Some(text.into()), || format!("{}: reads {read:?}", client.sdk.name))
         });
-        // the administrator's login ends as well
+        // The administrator's token expires as well.
         eventually(AGAIN, || self.is_listed(&Somebody::first(node)));
         if client.sdk.package == JAVA_HTTP.package {
             // Spring's health indicator calls `getServerStatus`.
@@ -72,8 +71,8 @@ fn add_instance(first: &Somebody<'_>, service: &str, ip: &str) {
     first.send("POST", &format!("/nacos/v1/ns/instance?{instance}")).ok();
 }
 
-/// Every SDK registers, subscribes and reads configurations, and goes on doing so when its login has ended, when the password was
-/// changed and set back, and after a restart of the node.
+/// Every SDK keeps working after its token expires, after the password is changed and restored, and after a
+/// node restart.
 #[test]
 fn every_sdk_logs_in_and_stays_in() {
     let life = format!("{}s", LIFE.as_secs());

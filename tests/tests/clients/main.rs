@@ -1,6 +1,7 @@
-//! Unmodified Nacos SDKs against the real binary: what they do, and when they hear of it. A test
-//! for each SDK and feature; what an SDK lacks it says itself, and the compatibility matrix
-//! (`clients/COMPATIBILITY.md`) holds it to that.
+//! Unmodified Nacos SDKs against the real binary, with one test per SDK and feature.
+//!
+//! Each driver reports the features that its SDK lacks, and the compatibility matrix
+//! (`clients/COMPATIBILITY.md`) pins those results.
 
 mod basics;
 mod changes;

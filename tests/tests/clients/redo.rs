@@ -1,4 +1,4 @@
-//! What is lost with a server or a connection, clients do again.
+//! Clients redo their registrations and subscriptions after a restart or disconnect.
 
 use crate::changes::follow;
 use crate::common::{info, keeper, listed, secs, up, wait_listed};
@@ -9,7 +9,7 @@ use muster_tests::{Clock, Config, Node, Proxy, addr, eventually, name};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// SDKs look for lost work every 3 s, and reconnect with growing pauses.
+/// SDKs run their redo task every 3 s and reconnect with backoff.
 const REDONE: Duration = Duration::from_secs(60);
 
 /// Two services with an instance each, and a subscriber of one.
@@ -40,7 +40,7 @@ impl Stage {
         Ok(Self { provider, consumer, orders, stock, host, before })
     }
 
-    /// Every field of every instance is as before.
+    /// Waits until every field of every instance is restored.
     fn is_as_before(&self, node: &Node) {
         eventually(REDONE, || {
             let now = [registry(node, &self.orders), registry(node, &self.stock)];
@@ -48,7 +48,7 @@ impl Stage {
         });
     }
 
-    /// The subscription works again: what is registered over HTTP is heard.
+    /// Checks that the subscriber is notified of a new HTTP registration.
     fn hears(&self, node: &Node) -> Outcome {
         if let Some(why) = self.consumer.sdk.loses_subscriptions {
             return Err(Lacks(why.to_owned()));
@@ -63,11 +63,11 @@ fn registry(node: &Node, service: &str) -> Value {
     info(node, &format!("serviceName={service}"))["hosts"].clone()
 }
 
-/// The node stops and starts again, with the same ports and data. From its first answer on it shows the
-/// list of before, and nobody hears of another; what it only remembers, clients register again.
+/// The node restarts with the same ports and data. It serves the last-known list from its first response,
+/// subscribers see no other, and clients register again.
 pub(crate) fn restart(sdk: &'static Sdk) -> Outcome {
     let bind = format!("127.0.0.1:{}", free_port());
-    // longer than anybody takes: what is remembered goes by coming back only
+    // Long enough that last-known instances are only replaced by registration, never expired.
     let config = Config::new().text("http", "bind", &bind).text("naming", "restart-hold", "10m");
     let mut node = Node::with(config);
     let stage = Stage::set(sdk, &node, node.port())?;
@@ -89,7 +89,7 @@ pub(crate) fn restart(sdk: &'static Sdk) -> Outcome {
     heard
 }
 
-/// Every connection breaks, and for a while none can be made.
+/// All connections break, and new ones fail for a while.
 pub(crate) fn cut(sdk: &'static Sdk) -> Outcome {
     let node = Node::start();
     let proxy = Proxy::before(node.port());
@@ -105,9 +105,9 @@ pub(crate) fn cut(sdk: &'static Sdk) -> Outcome {
     stage.hears(&node)
 }
 
-/// A connection that goes silent without ending is asked at 20 s of silence and has 5 s to answer, or goes at 26 s
-/// where it cannot be asked; a client may have said something up to 5 s before it went silent. Then its instances are
-/// gone, and when the network is back the client registers them again. N222, N223.
+/// A silent connection is probed after 20 s and has 5 s to respond, or is closed at 26 s if it cannot be
+/// probed. The client's last message may precede the silence by 5 s. Its instances are then removed, and it
+/// registers them again when the network recovers. N222, N223.
 #[test]
 fn n223_silent_connections_are_dropped_after_20_seconds_and_redone() {
     let node = Node::start();

@@ -1,4 +1,4 @@
-//! SDKs over TLS, with a node that takes nothing else on its gRPC port.
+//! SDKs against a node whose gRPC port requires TLS.
 
 use crate::changes::follow;
 use crate::common::{SOON, keeper, listed, up, wait_listed};
@@ -6,10 +6,10 @@ use muster_tests::client::{Client, GO_GRPC, JAVA_2, JAVA_3, PYTHON_2, PYTHON_3, 
 use muster_tests::tls::Files;
 use muster_tests::{Config, Node, addr, name};
 
-/// Those that can be told without being built for it.
+/// SDKs that support TLS without a special build.
 static SDKS: [&Sdk; 5] = [&JAVA_2, &JAVA_3, &GO_GRPC, &PYTHON_2, &PYTHON_3];
 
-/// Every SDK registers, subscribes, and hears of a change.
+/// Every SDK registers, subscribes and is notified of a change.
 fn works(files: &Files, config: Config) {
     let node = Node::with(config);
     let clients = Client::start_over_tls(&SDKS, node.port(), files);

@@ -1,10 +1,10 @@
-//! Users and their rights belong to the cluster: what one member is told counts on all.
+//! Users and permissions are replicated to all members.
 
 use muster_tests::login::{Somebody, administer};
 use muster_tests::seen::{SOON, leader};
 use muster_tests::{Cluster, Node, Request, eventually, wait::hold};
 
-/// As a request from another machine, by way of a proxy.
+/// Sends a request that appears to be proxied from another machine.
 fn from_elsewhere(node: &Node, method: &str, target: &str) -> u16 {
     node.send(&Request::new(method, target).header("X-Forwarded-For", "127.9.9.9")).status
 }
@@ -16,11 +16,11 @@ const SWITCHES: &str = "/nacos/v3/admin/ns/ops/switches?entry=pushEnabled&value=
 fn a012_a037_a040_what_one_member_is_told_counts_on_all() {
     let mut cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
     leader(&cluster, 3);
-    // A new cluster is administered from elsewhere by whoever has logged in.
+    // Remote administration of a new cluster requires a login.
     assert_eq!(from_elsewhere(cluster.node(1), "PUT", SWITCHES), 403);
     assert_eq!(cluster.node(1).put(SWITCHES).status, 200);
 
-    // The file of any member makes the first administrator, once for all.
+    // Any member's token bootstraps the administrator, once per cluster.
     let tokens: Vec<String> = cluster.all().map(first_token).collect();
     administer(cluster.node(2));
     for (node, token) in cluster.all().zip(&tokens) {
@@ -30,7 +30,7 @@ fn a012_a037_a040_what_one_member_is_told_counts_on_all() {
     }
     eventually(SOON, || hold(cluster.node(1).put(SWITCHES).status == 403, || "still open".into()));
 
-    // A login at one member, and a right that is given at another, count at the third.
+    // A token from one member and a permission granted at another apply at the third.
     let first = Somebody::first(cluster.node(0));
     let dana = first.create("dana", &[("dev:*:*", "r")]);
     let at = |node: usize, tenant: &str| {
@@ -50,7 +50,7 @@ fn a012_a037_a040_what_one_member_is_told_counts_on_all() {
     first.send("DELETE", "/nacos/v1/auth/users?username=dana").json();
     seen([403, 403]);
 
-    // Nor does it matter who leads.
+    // The token survives the loss of the member that issued it.
     let token = first.token;
     cluster.kill(0);
     let there = Somebody { node: cluster.node(2), token };

@@ -1,4 +1,4 @@
-//! Operator routes answer for the whole cluster on every member, and name the members that did not answer.
+//! Operator routes aggregate over the cluster on every member, and name the members that did not respond.
 
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{Somebody, administer};
@@ -196,7 +196,8 @@ fn connections_are_counted_and_rebalanced(cluster: &Cluster) {
             hold(detail.is_some_and(|one| one["sdkConCount"] == 6), || v3.to_string())
         });
     }
-    // The first member passes the order on; the second carries it out itself. These clients ignore it and stay.
+    // The first member forwards the command; the second executes it itself. These clients ignore the reset
+    // and stay connected.
     for (index, method, path) in
         [(0, "GET", "/nacos/v2/core/loader"), (1, "POST", "/nacos/v3/admin/core/loader")]
     {
@@ -225,7 +226,7 @@ fn every_member_has_a_refresh_time(cluster: &Cluster) {
     });
 }
 
-/// Isolates a follower and asks the leader.
+/// Isolates a follower and queries the leader.
 fn an_isolated_member_is_reported_missing(cluster: &Cluster) {
     let asked = leader(cluster, 3);
     let (node, isolated) = (cluster.node(asked), (asked + 1) % 3);

@@ -1,4 +1,4 @@
-//! Backups of running nodes, and new nodes and clusters that are made of them.
+//! Backing up running nodes, and restoring nodes and clusters.
 
 use muster_tests::node::binary;
 use muster_tests::process::run;
@@ -23,7 +23,7 @@ fn muster(arguments: &[&str]) -> Output {
     Command::new(binary()).args(arguments).output().expect("muster starts")
 }
 
-/// Exit code, and both outputs.
+/// Returns the exit code and the combined stdout and stderr.
 fn said(output: &Output) -> (Option<i32>, String) {
     let both = [&output.stdout[..], &output.stderr[..]].concat();
     (output.status.code(), String::from_utf8_lossy(&both).into_owned())
@@ -52,7 +52,7 @@ fn register(http: &Http, service: &str, port: u16) -> bool {
     http.try_send(&Request::new("POST", target)).is_ok_and(|reply| reply.status == 200)
 }
 
-/// Group and members, as a node says them.
+/// Returns the group id and member ids that `node` reports.
 fn group(node: &Node) -> (String, BTreeSet<u64>) {
     let status = node.get("/nacos/v3/admin/core/ops/raft").data();
     let members = status["members"].as_array().cloned().unwrap_or_default();
@@ -90,7 +90,7 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
                 }
             });
         }
-        // of each member in turn: one of them leads, the others do not
+        // Back up each member, to cover the leader and the followers.
         for (node, least) in [(0, 50), (1, 100), (2, 150)] {
             grown(least);
             before = known();
@@ -103,14 +103,14 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
             let missing: Vec<&u64> = before.difference(&saved).collect();
             assert!(missing.is_empty(), "node {node}: {missing:?}");
         }
-        // they went on meanwhile, and do now
+        // Writes continue during and after the backups.
         grown(known().len() + 50);
         over.store(true, Ordering::Relaxed);
     });
     let mode = std::fs::metadata(&file).expect("there").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 
-    // beside the old one, which runs on
+    // Restore while the old cluster is still running.
     let new = Cluster::start_over(3, |data| {
         let said = restore(&file, data);
         assert!(said.contains("is the only member of the new group"), "{said}");
@@ -130,7 +130,7 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
     let ((old_group, old_members), (new_group, new_members)) = (group(old.node(0)), group(new.node(0)));
     assert_ne!(old_group, new_group);
     assert!(old_members.is_disjoint(&new_members), "{old_members:?} {new_members:?}");
-    // both go on, each for itself
+    // Both clusters continue independently.
     assert!(register(&new.node(2).http(), &service, 9) && register(&old.node(2).http(), &service, 8));
     eventually(SOON, || {
         let (old, new) = (ports(old.node(0), &service), ports(new.node(0), &service));
@@ -139,7 +139,7 @@ fn a_new_cluster_has_all_that_was_acknowledged_before_the_backup_began() {
     });
 }
 
-/// What `muster raft export` says of a stopped node.
+/// Returns the output of `muster raft export` for a stopped node.
 fn export(data: &Path) -> String {
     let output = muster(&["raft", "export", "--data-dir", text(data)]);
     assert_eq!(output.status.code(), Some(0), "{:?}", said(&output));
@@ -158,7 +158,7 @@ fn a_node_alone_comes_back_from_a_backup_and_from_an_export() {
         assert!(register(&node.http(), &service, port));
     }
     node.put("/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.6&debug=false").ok();
-    // through a pipe, and the address from the environment
+    // Back up to a pipe, with the address from the environment.
     let server = format!("http://127.0.0.1:{}", node.port());
     let piped =
         Command::new(binary()).arg("backup").env("MUSTER_SERVER", server).output().expect("muster starts");
@@ -207,8 +207,8 @@ fn what_is_no_whole_backup_and_a_folder_with_data_are_refused() {
     for (content, why) in [
         (cut.as_str(), "it ends with line 4, and its end mark is missing"),
         (&whole.replacen("127.0.0.1", "127.0.0.2", 1), "line "),
-        (&whole.replacen("\"weight\":1.0", "\"weight\":3.0", 1), "is damaged: something in lines 1 to "),
-        (&newer, "has format 2, and this release reads up to 1"),
+        (&whole.replacen("\"weight\":1.0", "\"weight\":3.0", 1), "is damaged: checksum mismatch in lines 1 to "),
+        (&newer, "has format 2, but this release supports up to 1"),
         ("", "is empty"),
     ] {
         let (code, said) = into(content, &path("new"));
@@ -218,11 +218,11 @@ fn what_is_no_whole_backup_and_a_folder_with_data_are_refused() {
         assert_eq!(left, [path("new").join("muster.lock")], "{why}");
     }
     let (code, said) = into(&whole, &node.data());
-    assert!(code == Some(2) && said.contains("a node is running on these data"), "{said}");
+    assert!(code == Some(2) && said.contains("a node is running on this data directory"), "{said}");
     assert_eq!(into(&whole, &path("new")).0, Some(0));
     let (code, said) = into(&whole, &path("new"));
     assert!(
-        code == Some(2) && said.contains("holds muster.redb") && said.contains("empty directory"),
+        code == Some(2) && said.contains("contains muster.redb") && said.contains("empty directory"),
         "{said}"
     );
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json()["status"], "UP");
@@ -240,7 +240,7 @@ fn a_backup_that_is_not_finished_replaces_nothing() {
     assert_eq!(std::fs::read_dir(folder.path()).expect("there").count(), 1);
 }
 
-/// Runs a command where `folder` cannot be written to: on a mount of its own for root, whom permissions do not bind.
+/// Runs a command with the directory read-only. Root ignores permissions, so it gets a read-only bind mount.
 fn read_only(folder: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     let is_root = run(Command::new("id").arg("-u"), DEADLINE).trim() == "0";
     if is_root {
@@ -264,10 +264,10 @@ fn data_that_cannot_be_written_to_can_be_looked_at() {
     let data = node.data();
     for _ in 0..2 {
         let (code, said) = read_only(&data, &["raft", "doctor", "--data-dir", text(&data)]);
-        assert!(code == Some(0) && said.contains("good: nothing was found"), "{said}");
+        assert!(code == Some(0) && said.contains("no problems found"), "{said}");
         let (code, said) = read_only(&data, &["raft", "export", "--data-dir", text(&data)]);
         assert!(code == Some(0) && said.contains("\"kind\":\"instance\""), "{said}");
-        // a copy without the lock
+        // Second round: a copy without the lock file.
         std::fs::remove_file(data.join("muster.lock")).unwrap_or_default();
     }
 }
@@ -278,7 +278,7 @@ fn an_empty_data_file_is_new_to_the_doctor_and_to_a_node() {
         std::fs::create_dir(data).expect("made");
         std::fs::write(data.join("muster.redb"), "").expect("written");
         let (code, said) = said(&muster(&["raft", "doctor", "--data-dir", text(data)]));
-        assert!(code == Some(0) && said.contains("new: nothing was written to it yet"), "{said}");
+        assert!(code == Some(0) && said.contains("new: the file is empty"), "{said}");
         assert_eq!(export(data), "");
     });
     assert!(register(&node.http(), "new", 1));

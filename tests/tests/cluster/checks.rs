@@ -1,4 +1,5 @@
-//! Checks of persistent instances: one member looks at each, all hear of it, and another takes over.
+//! Health checks in a cluster: one member probes each instance, the result is replicated, and probing fails
+//! over.
 
 use muster_tests::seen::{ELECTION, SOON, all_up, leader};
 use muster_tests::target::HttpTarget;
@@ -7,7 +8,7 @@ use muster_tests::{Cluster, Config, Node, encode, eventually, name};
 use serde_json::Value;
 use std::net::TcpListener;
 
-/// What a node knows of the instance, with its own checks.
+/// Returns the node's local view of the instance, including its own probes.
 fn explained(node: &Node, service: &str, port: u16) -> Value {
     let target = format!("/nacos/v3/admin/muster/explain?serviceName={service}&ip=127.0.0.1&port={port}");
     node.get(format!("{target}&aggregation=false")).value()["data"].clone()
@@ -55,7 +56,7 @@ fn n300_n301_one_member_checks_all_hear_of_it_and_another_takes_over() {
     assert_eq!(after.iter().filter(|(_, runs)| *runs > 0).count(), 1, "{after:?}");
 }
 
-/// Two failures in a row here, then a pass at the other member that is asked: the target answers in that order.
+/// The target's script fails two probes from the responsible member, then passes the second opinion.
 #[test]
 fn a_target_that_other_members_reach_is_not_called_dead() {
     let careful = |config: Config| {

@@ -1,4 +1,4 @@
-//! Configurations of several nodes: written to one, read from all, and still there afterwards.
+//! Replication and durability of configurations.
 
 use muster_tests::node::binary;
 use muster_tests::process::run;
@@ -57,7 +57,7 @@ fn c073_c109_c110_c111_what_is_written_to_one_is_read_from_all_and_outlives_them
     assert_eq!(publish(cluster.node(0), "app", "one"), 200);
     all_have(&cluster, "app", "one");
 
-    // A client that waits at one node hears of what another one was told.
+    // A listener at one node is notified of a publication at another.
     let line = format!("app\u{2}G\u{2}{}\u{1}", "f97c5d29941bfb1b2fdab0874906ab82");
     let poll = Request::new("POST", format!("{V1}/listener")).header("Long-Pulling-Timeout", "30000").held();
     let (http, poll) = (cluster.node(1).http(), poll.form(format!("Listening-Configs={}", encode(&line))));
@@ -74,7 +74,7 @@ fn c073_c109_c110_c111_what_is_written_to_one_is_read_from_all_and_outlives_them
     waiting.join().expect("an answer").is(200, "app%02G%01\n");
     assert!(clock.elapsed() < Duration::from_secs(15), "{:?}", clock.elapsed());
 
-    // One that was away has everything before it is ready.
+    // A restarted node catches up before it is ready.
     cluster.kill(2);
     let large = "x".repeat(10 << 20);
     eventually(SOON, || hold(publish(cluster.node(0), "large", &large) == 200, || "not published".into()));
@@ -83,7 +83,7 @@ fn c073_c109_c110_c111_what_is_written_to_one_is_read_from_all_and_outlives_them
     assert_eq!(get(cluster.node(2), "app"), "three");
     assert!(get(cluster.node(2), "large") == large);
 
-    // Without a majority no write is acknowledged, though it may be made later, and reading goes on.
+    // Without a quorum, writes are not acknowledged (but may commit later), and reads continue.
     cluster.kill(1);
     cluster.kill(2);
     assert_ne!(publish(cluster.node(0), "unsure", "x"), 200);

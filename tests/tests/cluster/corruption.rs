@@ -1,4 +1,5 @@
-//! A damaged data file: it is never served or copied, the finding is reported and remembered, and the member can be rebuilt.
+//! Data file corruption: corrupt data is never served or copied, the finding is reported and persisted, and
+//! the member can be rebuilt.
 
 use muster_tests::node::{binary, command};
 use muster_tests::process::Process;
@@ -44,7 +45,7 @@ fn serves(node: &Node, id: &str) {
     });
 }
 
-/// Changes the content of `b` wherever it is in the data file, and has the node find that.
+/// Corrupts every copy of the content of `b` in the data file, and makes the node read it.
 fn damage(node: &Node) {
     let path = node.data().join("muster.redb");
     let bytes = fs::read(&path).expect("the data file");
@@ -102,7 +103,7 @@ fn a_damaged_leader_steps_down_reports_it_and_is_rebuilt() {
     cluster.all().for_each(|node| serves(node, "b"));
     eventually(DEADLINE, || {
         let (_, said) = muster(&["status", "--server", &other]);
-        hold(!said.contains("damaged") && !said.contains("no vote") && !said.contains("not ready"), || said)
+        hold(!said.contains("damaged") && !said.contains("is not a voter") && !said.contains("not ready"), || said)
     });
 }
 

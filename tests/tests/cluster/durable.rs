@@ -1,4 +1,4 @@
-//! Persistent data: acknowledged by one node, there on all, and never lost.
+//! Replication and durability of persistent instances.
 
 use muster_tests::seen::{SOON, all_list, all_up, leader, ports, ports_strong, raft};
 
@@ -7,7 +7,7 @@ use muster_tests::{Clock, Cluster, Node, Request, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
-/// Tries to register a persistent instance; whether that was acknowledged.
+/// Registers a persistent instance and returns whether the write was acknowledged.
 fn register(node: &Node, service: &str, port: u64) -> bool {
     let target =
         format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port={port}&ephemeral=false");
@@ -28,7 +28,7 @@ fn n319_n345_n346_n347_n353_what_is_written_to_any_node_is_on_all_and_survives_a
     let follower = cluster.node((leads + 1) % 3);
     for port in 3_306..3_309 {
         assert!(register(follower, &service, port));
-        // a node reads its own write at once, and any other when it is asked to miss nothing
+        // A node reads its own writes immediately; other nodes do with a strong read.
         assert!(ports(follower, &service).contains(&port));
         assert!(ports_strong(cluster.node((leads + 2) % 3), &service).contains(&port));
     }
@@ -52,7 +52,7 @@ fn n319_n345_n346_n347_n353_what_is_written_to_any_node_is_on_all_and_survives_a
     registered(cluster.node(0), &service, 3_309);
 }
 
-/// Cut off are the leader and then a follower: what they know of the others is not the same.
+/// Partitions the leader and then a follower, which detect the partition differently.
 #[test]
 fn n349_n350_a_minority_takes_ephemeral_writes_and_says_why_it_takes_no_others() {
     let cluster = Cluster::start(3);
@@ -70,7 +70,7 @@ fn minority(cluster: &Cluster, index: usize) {
 
     cluster.isolate(index);
     let target = format!("/nacos/v1/ns/instance?serviceName={durable}&ip=127.0.0.9&port=2&ephemeral=false");
-    // until it has noticed, a former leader only knows that no answer came in time
+    // Until it steps down, the old leader only reports a timeout.
     eventually(Duration::from_secs(60), || {
         let reply =
             cut_off.try_send(&Request::new("POST", target.clone())).map_err(|error| error.to_string())?;
@@ -83,22 +83,21 @@ fn minority(cluster: &Cluster, index: usize) {
     assert_eq!(ports(cut_off, &ephemeral), [7]);
     assert_eq!(ports(cut_off, &durable), [1], "it goes on answering what it has");
 
-    // the majority goes on
+    // The majority keeps accepting writes.
     registered(majority[0], &durable, 3);
     registered(majority[1], &durable, 4);
     cluster.heal(index);
     leader(cluster, 3);
     eventually(SOON, || {
         let seen: Vec<_> = cluster.all().map(|node| ports(node, &durable)).collect();
-        // what was refused as "not committed in time" may have been written, and then is on all of them
+        // A write that timed out may have been committed, and must then be on all nodes.
         let fits = |ports: &Vec<u64>| *ports == [1, 3, 4] || *ports == [1, 2, 3, 4];
         hold(fits(&seen[0]) && seen.iter().all(|ports| *ports == seen[0]), || format!("{seen:?}"))
     });
     all_list(cluster, &ephemeral, &[7], SOON);
 }
 
-/// `SIGKILL` of each node in turn, the leader first, while three writers go on: nothing that was acknowledged is
-/// missing afterwards, on any node.
+/// Sends `SIGKILL` to each node in turn, the leader first, while writes continue.
 #[test]
 fn no_acknowledged_write_is_lost_when_each_node_is_killed_in_turn() {
     let mut cluster = Cluster::start(3);

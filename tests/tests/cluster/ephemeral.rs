@@ -1,4 +1,4 @@
-//! Ephemeral instances: written to any node, there on all.
+//! Replication of ephemeral instances.
 
 use muster_tests::seen::{SOON, all_list, all_up, ports, states};
 use muster_tests::wait::hold;
@@ -6,7 +6,7 @@ use muster_tests::{Cluster, Config, Node, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// For what takes missed beats, 30 s of them, and what follows.
+/// Allows for 30 s of missed heartbeats and the removal that follows.
 const SILENCE: Duration = Duration::from_secs(75);
 
 fn register(node: &Node, service: &str, port: u16) {
@@ -17,7 +17,7 @@ fn deregister(node: &Node, service: &str, port: u16) {
     node.delete(format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.5&port={port}")).ok();
 }
 
-/// A light beat; answers the code.
+/// Sends a light heartbeat and returns the response code.
 fn beat(node: &Node, service: &str, port: u16) -> Value {
     let target = format!("/nacos/v1/ns/instance/beat?serviceName={service}&ip=10.0.0.5&port={port}");
     node.put(target).value()["code"].clone()
@@ -32,7 +32,7 @@ fn n307_n318_n328_n329_what_is_written_to_one_node_is_read_from_all() {
         register(cluster.node(usize::from(port - 8_000)), &service, port);
     }
     all_list(&cluster, &service, &[8_000, 8_001, 8_002], SOON);
-    // another node than the one it was registered on
+    // Deregister at a different node.
     deregister(cluster.node(2), &service, 8_000);
     all_list(&cluster, &service, &[8_001, 8_002], SOON);
 }
@@ -53,8 +53,8 @@ fn n317_n336_a_node_is_killed_and_comes_back() {
         let down = |states: &Vec<String>| states.iter().filter(|state| *state == "DOWN").count() == 1;
         hold(seen.iter().all(down), || format!("{seen:?}"))
     });
-    // clients go on beating, each to a node that may not be the one that judges it: none is lost
-    // N105: only the responsible node judges beats
+    // Heartbeats go to nodes that may not be responsible for the instance, and none is lost. N105: only the
+    // responsible node evaluates heartbeats.
     never(Duration::from_secs(35), || {
         for port in 8_000..8_008 {
             let code = beat(cluster.node(usize::from(port % 2)), &service, port);
@@ -63,7 +63,7 @@ fn n317_n336_a_node_is_killed_and_comes_back() {
         let seen = [ports(cluster.node(0), &service), ports(cluster.node(1), &service)];
         hold(seen.iter().all(|ports| ports[..8] == all[..8]), || format!("{seen:?}"))
     });
-    // the one that stopped is gone from both, and a node that comes back has the list before it serves
+    // The silent instance expires on both nodes, and the restarted node syncs before it serves.
     let rest = &all[..8];
     eventually(SILENCE, || {
         (8_000..8_008).for_each(|port| drop(beat(cluster.node(0), &service, port)));
@@ -120,7 +120,7 @@ fn a_node_with_another_secret_is_told_nothing() {
     });
 }
 
-/// Every member shows what it last knew until providers had the time to come back, and then what did.
+/// Every member serves its last-known instances during the restart hold, then only those registered again.
 #[test]
 fn a_restart_of_all_members_at_once_leaves_no_gap() {
     let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "20s"));
@@ -131,7 +131,7 @@ fn a_restart_of_all_members_at_once_leaves_no_gap() {
         register(cluster.node(usize::from(port - 8_000)), &service, port);
     }
     all_list(&cluster, &service, &all, SOON);
-    // what a kill may lose is what changed in the last second
+    // A kill may lose the changes of the last second.
     eventually(SOON, || {
         let known = |node: &Node| {
             let text = std::fs::read_to_string(node.data().join("remembered.jsonl")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Acknowledged registrations, deregistrations and heartbeats count when a member or a link fails.
+//! Acknowledged registrations, deregistrations and heartbeats take effect when a member or a link fails.
 
 use muster_tests::grpc::SETUP;
 use muster_tests::seen::{all_list, all_up, ports, states};
@@ -128,7 +128,7 @@ fn one_broken_link_makes_no_beating_instance_unhealthy() {
     const TIMEOUT: Duration = Duration::from_secs(12);
     let (cluster, service) = (Cluster::start(3), name("orders"));
     all_up(&cluster);
-    // With this many, some are all but certain to be judged at the other end of the link.
+    // With this many, some are almost certainly owned by the other end of the link.
     let all: Vec<u64> = (8_000..8_024).collect();
     let node_of = |port: u64| cluster.node(if port.is_multiple_of(2) { 0 } else { 2 });
     let instance = |port: u64| format!("serviceName={service}&ip=127.0.0.1&port={port}");
@@ -158,7 +158,7 @@ fn one_broken_link_makes_no_beating_instance_unhealthy() {
         let seen = [states(cluster.node(0)), states(cluster.node(2))];
         hold(seen.iter().all(|states| states.iter().any(|state| state == "DOWN")), || format!("{seen:?}"))
     });
-    // The ends of the link now disagree with the third member about who judges whom.
+    // The ends of the link now disagree with the third member about ownership.
     never(TIMEOUT + TIMEOUT / 3, || {
         beat_and_check();
         hold(cluster.all().all(|node| ports(node, &service) == all), || "an instance was removed".to_owned())

@@ -6,7 +6,7 @@ use muster_tests::{Cluster, Request, eventually};
 use std::thread;
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
-/// Bytes a second of a line on which a backlog takes seconds to arrive.
+/// Bytes per second at which a backlog takes seconds to arrive.
 const SLOW: u64 = 8 << 10;
 
 #[test]
@@ -15,14 +15,14 @@ fn bytes_that_a_killed_member_had_sent_do_not_lock_it_out() {
     let leads = leader(&cluster, 3);
     let killed = (leads + 1) % 3;
 
-    // Each write is forwarded to the leader as a message of its own, and waits on the slow line.
+    // Each write is forwarded to the leader in its own message and queues on the slow link.
     cluster.throttle(killed, Some(SLOW));
     cluster.linger(killed);
     let http = cluster.node(killed).http();
     thread::scope(|scope| {
         for number in 0..100 {
             let form = format!("dataId=late-{number}&group=G&content={}", "x".repeat(2_000));
-            // The member is killed before it answers most of them.
+            // The member is killed before it responds to most of them.
             scope.spawn(move || http.try_send(&Request::new("POST", CONFIGS).form(form).held()));
         }
         eventually(ELECTION, || {

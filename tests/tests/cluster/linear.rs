@@ -1,5 +1,5 @@
-//! Reads and writes of durable data, from several clients at once, while nodes are killed and cut off: the history
-//! of each key has to be linearizable.
+//! Checks that concurrent reads and writes of durable data are linearizable per key while nodes are killed
+//! and partitioned.
 
 use muster_tests::linear::{Action, Operation, linearizable};
 use muster_tests::seen::{all_up, leader};
@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How long clients go on after each thing that is done to the cluster.
+/// How long clients run after each fault or recovery.
 const SPELL: Duration = Duration::from_secs(4);
 const KEYS: usize = 2;
 
@@ -63,7 +63,7 @@ impl Clients {
             } else {
                 self.read(key, node)
             }
-            // so that a history stays one that can be searched
+            // Keeps the history small enough to search.
             muster_tests::wait::pause(Duration::from_millis(60));
         }
     }
@@ -87,7 +87,7 @@ fn reads_and_writes_are_linearizable_while_nodes_are_killed_and_cut_off() {
             let clients = &clients;
             scope.spawn(move || clients.work(number));
         }
-        // ends the clients also when a step here panics
+        // Stops the clients even if a step panics.
         let _over = Over(&clients.over);
         let spell = || muster_tests::wait::pause(SPELL);
         spell();

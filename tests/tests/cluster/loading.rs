@@ -1,4 +1,4 @@
-//! A member whose durable data are not loaded refuses requests for them. It never answers that something does not exist.
+//! A member refuses requests for durable data that it has not loaded. It never responds with "not found".
 
 use muster_tests::grpc::SETUP;
 use muster_tests::seen::ELECTION;
@@ -84,7 +84,7 @@ fn every_route_and_request_that_needs_data_is_refused_until_they_are_loaded() {
     node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80").is(200, "ok");
     node.get("/nacos/v1/ns/instance/list?serviceName=web").has(200, "127.0.0.1");
 
-    // A configuration client is sent to another member, also when it asks nothing.
+    // A configuration client is sent to another member even if it makes no request.
     let listener = Grpc::connect(node.grpc());
     listener.open();
     listener.say("ConnectionSetupRequest", &SETUP.replace("naming", "config"));

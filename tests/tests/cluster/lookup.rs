@@ -1,4 +1,4 @@
-//! Where the member list comes from: a file, an address server, what was kept, and what an operator changes.
+//! Member lookup: file, address server, cached list, and switching at run time.
 
 use muster_tests::node::{START_DEADLINE, command};
 use muster_tests::ports::free_port;
@@ -11,24 +11,24 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// In which a change of the member file must be seen.
+/// Time within which a change to the member file must take effect.
 const SEEN: Duration = Duration::from_secs(2);
-/// What a busy machine may add to that.
+/// Slack for a busy machine.
 const MARGIN: Duration = muster_tests::wait::SCHEDULING_SLACK;
 
-/// Replaced as a whole, as an editor or a configuration tool does it.
+/// Replaces the file atomically, as an editor or configuration tool does.
 fn write_list(file: &Path, members: &[String]) {
     let new = file.with_extension("new");
     std::fs::write(&new, members.join("\n")).expect("the list is written");
     std::fs::rename(new, file).expect("the list is put in place");
 }
 
-/// A member where nobody is.
+/// Returns an address with no listener.
 pub(crate) fn nobody() -> String {
     format!("127.0.0.1:{}", free_port())
 }
 
-/// A node that may have others beside it, and its address.
+/// Returns the settings and address of a node that can form a cluster.
 pub(crate) fn member() -> (Config, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let config = Config::new().text("http", "bind", &address).text(
@@ -44,7 +44,7 @@ fn with_file(config: &Config, file: &Path) -> Config {
     config.text("lookup.settings", "file", &file.to_string_lossy())
 }
 
-/// Asked every second, also while it fails.
+/// Polls `server` every second, even after failures.
 fn with_server(config: &Config, server: &HttpTarget) -> Config {
     let url = format!("http://127.0.0.1:{}/nacos/serverlist", server.port);
     let config = config.clone().text("lookup", "type", "address-server");
@@ -71,12 +71,12 @@ fn folder() -> (TempDir, PathBuf) {
     (folder, file)
 }
 
-/// Starts a node that is expected to end by itself, and gives how and what it said.
+/// Starts a node that is expected to exit, and returns its exit code and output.
 fn fails_to_start(config: &Config) -> (Option<i32>, String) {
     let folder = TempDir::with_prefix("muster-node-").expect("a temporary folder");
     let mut process = Process::start(&mut command(config, folder.path()), None);
     let status = process.wait(START_DEADLINE);
-    // the readers of its outputs may lag behind
+    // The output readers may lag behind.
     let log = eventually(SOON, || {
         let log = process.log.text();
         if log.contains("lookup") { Ok(log) } else { Err(log) }
@@ -176,7 +176,7 @@ fn n309_members_follow_the_address_server_and_twelve_failures_make_it_unhealthy_
 
     server.answer(503);
     eventually(Duration::from_secs(60), || {
-        // both of the same moment
+        // Read both values from one scrape.
         let text = node.get("/metrics").body;
         let number = |name: &str| {
             let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -223,7 +223,7 @@ fn a_first_start_without_the_source_fails_after_five_tries() {
     assert_eq!(server.asked().len(), 5, "{log}");
     assert!(status.is_some_and(|code| code != 0), "{status:?}");
     assert!(log.contains("lookup address-server: ") && log.contains("status 503"), "{log}");
-    assert!(log.contains("there is no list of an earlier run"), "{log}");
+    assert!(log.contains("no cached member list"), "{log}");
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn an_unknown_lookup_stops_the_start_and_the_known_ones_are_named() {
     let (status, log) = fails_to_start(&member().0.text("lookup", "type", "adress-server"));
     assert!(status.is_some_and(|code| code != 0), "{status:?}");
     for text in
-        ["no member lookup \"adress-server\"", "did you mean \"address-server\"?", "file", "standalone"]
+        ["unknown member lookup \"adress-server\"", "did you mean \"address-server\"?", "file", "standalone"]
     {
         assert!(log.contains(text), "no {text:?} in {log}");
     }
@@ -259,24 +259,24 @@ fn the_lookup_of_a_running_node_is_switched_and_its_source_is_the_new_one_from_t
     assert_eq!(node.metric("muster_lookup_switches_total"), 1.0);
     let own_info = node.get("/nacos/v1/core/cluster/self").value()["data"]["extendInfo"]["lookup"].clone();
     assert_eq!(own_info, "address-server");
-    // the former source has no say any more, the new one has
+    // Only the new source has any effect.
     write_list(&file, &[own.clone(), others[2].clone()]);
     server.say(&format!("{own}\n{}\n{}\n", others[0], others[1]));
     lists(&node, &[&own, &others[0], &others[1]], SOON);
 
-    // v1, and back
+    // Switch back through v1.
     node.write_settings(with_file(&config, &file));
     let answer = node.post("/nacos/v1/core/cluster/switch/lookup?type=file").json();
     assert_eq!((&answer["code"], &answer["data"]), (&200.into(), &serde_json::Value::Null));
     lists(&node, &[&own, &others[2]], SOON);
-    // v2, with another file of the same lookup, named in a form
+    // Switch to another file through v2, with a form body.
     let (_other_folder, other_file) = folder();
     write_list(&other_file, &[own.clone(), others[1].clone()]);
     node.write_settings(with_file(&config, &other_file));
     let form = Request::new("PUT", "/nacos/v2/core/cluster/lookup").form("type=file");
     assert_eq!(node.send(&form).data(), true);
     lists(&node, &[&own, &others[1]], SOON);
-    // what was switched to is what the next start finds
+    // The switch survives a restart.
     node.stop();
     node.start_again();
     lists(&node, &[&own, &others[1]], SOON);
@@ -290,23 +290,23 @@ fn a_switch_that_cannot_be_made_is_refused_with_the_reason_and_the_running_looku
     write_list(&file, &[own.clone(), others[0].clone()]);
     let mut node = Node::with(with_file(&config, &file));
 
-    let known = "there are: address-server, dns, file, standalone";
-    switch(&node, "fiel").has(400, "there is no member lookup \\\"fiel\\\", did you mean").has(400, known);
-    let written = "lookup.type is \\\"file\\\" in the settings: write \\\"address-server\\\" there first";
+    let known = "available: address-server, dns, file, standalone";
+    switch(&node, "fiel").has(400, "unknown member lookup \\\"fiel\\\", did you mean").has(400, known);
+    let written = "lookup.type is \\\"file\\\" in the settings; set it to \\\"address-server\\\" first";
     switch(&node, "address-server").has(400, written);
     node.send(&Request::new("PUT", "/nacos/v3/admin/core/cluster/lookup")).has(400, "type");
 
     node.write_settings(with_server(&config, &server));
-    switch(&node, "address-server").has(503, "status 503; the members stay those that file found");
+    switch(&node, "address-server").has(503, "status 503; keeping the members found by file");
     node.write_settings(with_server(&config, &server).text("lookup.settings", "url", "nonsense"));
     switch(&node, "address-server").has(400, "setting 'url'");
     node.write_settings(with_file(&config, &file).set("lookup", "min-intervall", "1"));
     switch(&node, "file").has(400, "check-config");
     node.write_settings(config.clone().text("lookup", "type", "standalone"));
     switch(&node, "standalone").has(400, "cannot become standalone");
-    // the same plugin, which may read another file for as long as it is tried
+    // The same plugin, which may read the other file during the trial.
     node.write_settings(with_file(&config, &file.with_extension("missing")));
-    switch(&node, "file").has(503, "there is no such file");
+    switch(&node, "file").has(503, "file not found");
 
     assert_eq!(node.metric("muster_lookup{type=\"file\"}"), 1.0);
     assert_eq!(node.metric("muster_lookup_switches_total"), 0.0);

@@ -1,4 +1,4 @@
-//! Real processes that form a cluster: they find each other, hold the same data, and get over the loss of one.
+//! Clusters of real processes: discovery, replication and failover.
 
 mod access;
 mod aggregation;

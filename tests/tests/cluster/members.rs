@@ -1,4 +1,4 @@
-//! What members say of each other, and what reaches all of them.
+//! Member reports and cluster-wide changes.
 
 use muster_tests::grpc::SETUP;
 use muster_tests::seen::{SOON, all_list, all_up, leader, ports, states};
@@ -44,7 +44,7 @@ fn n330_n311_a_connection_that_ends_on_one_node_takes_its_instances_with_it_on_a
     all_list(&cluster, &service, &[80], SOON);
     drop(client);
     all_list(&cluster, &service, &[], SOON);
-    // reports go on meanwhile: nobody is suspected
+    // Reports continued, so no member is suspected.
     for node in cluster.all() {
         assert_eq!(states(node), ["UP"; 3]);
     }
@@ -76,7 +76,7 @@ fn n355_a_switch_reaches_all_nodes_and_a_member_that_is_taken_out_is_missed_by_n
     };
     ask(leads, "transferLeader").has(400, "not available");
     ask(leads, "shuffle").has(400, "removePeer");
-    ask((leads + 2) % 3, "removePeer").has(400, "does not lead");
+    ask((leads + 2) % 3, "removePeer").has(400, "is not the leader");
     ask(leads, "removePeer").data();
     leader(&cluster, 2);
     ask(leads, "removePeer").has(400, "is not in the group");

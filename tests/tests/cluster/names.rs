@@ -1,4 +1,4 @@
-//! Members that come from DNS: services, addresses, changes, a server that is away.
+//! DNS member lookup: SRV and address records, changes, and server failures.
 
 use crate::lookup::{lists, member, nobody};
 use muster_tests::dns::DnsServer;
@@ -40,13 +40,13 @@ fn members_follow_the_services_of_a_name() {
     server.services(SERVICE, &[(targets[0], port(&own)), (targets[2], port(&others[1]))]);
     lists(&node, &[&own, &others[1]], SOON);
 
-    // a target without an address, a server that fails, no such name: the list stays
+    // The list is kept on a target without an address, on SERVFAIL and on NXDOMAIN.
     server.services(SERVICE, &[(targets[0], port(&own)), ("gone.muster.local", 1)]);
     stays(&node, &[&own, &others[1]]);
     server.services(SERVICE, &[(targets[0], port(&own)), (targets[1], port(&others[0]))]);
     server.fail(true);
     stays(&node, &[&own, &others[1]]);
-    // also over a restart
+    // It also survives a restart.
     node.stop();
     node.start_again();
     lists(&node, &[&own, &others[1]], SOON);
@@ -58,7 +58,7 @@ fn members_follow_the_services_of_a_name() {
     stays(&node, &[&own, &others[0]]);
 }
 
-/// Waits for two more look-ups that fail.
+/// Waits for two more failed lookups, then checks the member list.
 #[track_caller]
 fn stays(node: &Node, members: &[&String]) {
     let before = node.metric("muster_lookup_failures_total");
@@ -83,7 +83,7 @@ fn members_are_the_addresses_of_a_name_at_the_nodes_own_port_and_a_switch_leads_
     let dns = with_names(&config, &server, HEADLESS).text("lookup.settings", "records", "address");
     node.write_settings(dns);
     let switch = || node.send(&Request::new("PUT", "/nacos/v3/admin/core/cluster/lookup?type=dns"));
-    switch().has(503, "there are no such records; the members stay those that file found");
+    switch().has(503, "no records found; keeping the members found by file");
     server.addresses(HEADLESS, &[at(1), at(2)]);
     assert_eq!(switch().data(), true);
     lists(&node, &[&own, &format!("127.0.0.2:{main}")], SOON);

@@ -1,4 +1,4 @@
-//! `muster raft`: what operators ask of a running node, and do with the data of a stopped one.
+//! `muster raft`: querying a running node and operating on the data of a stopped one.
 
 use muster_tests::node::binary;
 use muster_tests::process::Process;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Runs `muster raft` with these arguments: exit code and both outputs.
+/// Runs `muster raft` and returns the exit code and combined output.
 fn raft(arguments: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(binary()).arg("raft").args(arguments).output().expect("muster starts");
     let both = [output.stdout, output.stderr].concat();
@@ -25,7 +25,7 @@ fn on(data: &Path, command: &str, more: &[&str]) -> (Option<i32>, String) {
     raft(&arguments)
 }
 
-/// What a running node says of itself.
+/// Returns the Raft status of a running node.
 fn status(node: &Node) -> Value {
     let (code, said) = raft(&["status", "--json", "--server", &format!("http://127.0.0.1:{}", node.port())]);
     assert_eq!(code, Some(0), "{said}");
@@ -60,20 +60,20 @@ fn a_cluster_that_lost_its_majority_for_ever_goes_on_from_the_node_that_is_left(
         let (code, said) = on(&data, command, if command == "recover" { &["--yes"] } else { &[] });
         assert_eq!(code, Some(2), "{command}: {said}");
         assert!(
-            said.contains("a node is running on these data") && said.contains(&pid.to_string()),
+            said.contains("a node is running on this data directory") && said.contains(&pid.to_string()),
             "{said}"
         );
     }
     cluster.kill(2);
     let (code, said) = on(&data, "doctor", &[]);
-    assert!(code == Some(0) && said.contains("good: nothing was found"), "{said}");
+    assert!(code == Some(0) && said.contains("no problems found"), "{said}");
     let (code, said) = on(&data, "recover", &[]);
-    assert!(code == Some(2) && said.contains("--yes") && said.contains("nothing was done"), "{said}");
+    assert!(code == Some(2) && said.contains("--yes") && said.contains("nothing was changed"), "{said}");
     let (code, said) = on(&data, "recover", &["--yes"]);
     assert!(code == Some(0) && said.contains("the only member of the new group"), "{said}");
     assert!(data.join("muster.redb.before-recover-1").is_file());
     let (code, said) = on(&data, "recover", &["--yes"]);
-    assert!(code == Some(1) && said.contains("needs nobody else"), "{said}");
+    assert!(code == Some(1) && said.contains("needs no recovery"), "{said}");
 
     cluster.revive(2);
     assert_eq!(ports(cluster.node(2), &service), [1, 2]);
@@ -82,7 +82,7 @@ fn a_cluster_that_lost_its_majority_for_ever_goes_on_from_the_node_that_is_left(
     assert_eq!((&alone["role"], alone["members"].as_array().map(Vec::len)), (&json!("leader"), Some(1)));
     assert!(alone["group"].is_string() && alone["group"] != before["group"], "{alone}");
 
-    // a new node is let in; a former member that comes back with its old data is not
+    // A new node can join; a former member with its old data cannot.
     cluster.grow(4);
     leader(&cluster, 2);
     register(cluster.node(3), &service, 4);
@@ -96,7 +96,7 @@ fn a_cluster_that_lost_its_majority_for_ever_goes_on_from_the_node_that_is_left(
     register(cluster.node(3), &service, 5);
     assert_eq!(status(cluster.node(0))["group"], before["group"]);
     assert_eq!(status(cluster.node(2))["members"].as_array().map(Vec::len), Some(2));
-    // of what it had, a node that was killed and has no majority knows only a part to be committed
+    // A killed node without a quorum knows only a prefix of its log to be committed.
     let stale = ports(cluster.node(0), &service);
     assert!(stale.iter().all(|port| *port <= 2), "{stale:?}");
 }
@@ -112,7 +112,7 @@ fn doctor_finds_a_flipped_byte_and_changes_nothing() {
     let file = node.data().join("muster.redb");
     let whole = std::fs::read(&file).expect("the data");
     let (code, said) = on(&node.data(), "doctor", &[]);
-    assert!(code == Some(0) && said.contains("good: nothing was found"), "{said}");
+    assert!(code == Some(0) && said.contains("no problems found"), "{said}");
     let (code, said) =
         raft(&["doctor", "--config", node.folder().join("muster.toml").to_str().expect("a path")]);
     assert_eq!(code, Some(0), "{said}");
@@ -122,7 +122,8 @@ fn doctor_finds_a_flipped_byte_and_changes_nothing() {
     node.stop();
     let stopped = std::fs::read(&file).expect("the data");
     assert!(whole != stopped, "it was closed in order meanwhile");
-    // in the rows, or in the log, of which the newest copy of each page counts: flip one of each
+    // The value may be in the rows or the log, and only the newest copy of a page is live: flip a bit in
+    // every occurrence.
     let text = format!("{service}-7").into_bytes();
     let places: Vec<usize> =
         (0..stopped.len() - text.len()).filter(|at| stopped[*at..].starts_with(&text)).collect();
@@ -196,7 +197,7 @@ fn status_is_a_table_and_says_who_does_not_answer() {
     let address = format!("http://127.0.0.1:{}/elsewhere", node.port());
     let (code, said) = raft(&["status", "--server", &address]);
     assert_eq!(code, Some(0), "{said}");
-    for line in ["node        1, leader", "quarantine  0 commands", "votes, leads, this node"] {
+    for line in ["node        1, leader", "quarantine  0 commands", "voter, leader, this node"] {
         assert!(said.contains(line), "{line}: {said}");
     }
     assert!(node.metric("muster_raft_quarantined").abs() < f64::EPSILON);
@@ -212,7 +213,7 @@ fn a_place_without_data_is_refused_and_stays_empty() {
     let folder = TempDir::with_prefix("muster-none-").expect("a temporary folder");
     for command in ["doctor", "export", "recover"] {
         let (code, said) = on(folder.path(), command, &[]);
-        assert!(code == Some(2) && said.contains("no data of a node"), "{command}: {said}");
+        assert!(code == Some(2) && said.contains("not a node's data directory"), "{command}: {said}");
     }
     assert_eq!(std::fs::read_dir(folder.path()).expect("readable").count(), 0);
     let mut neither = Process::start(Command::new(binary()).args(["raft", "doctor"]), None);

@@ -19,7 +19,7 @@ fn with_directory(config: Config) -> (Config, TempDir) {
     (config.text("plugins", "directory", &directory.path().to_string_lossy()), directory)
 }
 
-/// Writes a plugin. The component appears last and whole.
+/// Writes a plugin. The component appears last, atomically.
 fn put(directory: &TempDir, manifest: &str, guest: &str) {
     let file = |name: &str| directory.path().join(name);
     std::fs::write(file("dropped.toml"), manifest).expect("written");
@@ -82,7 +82,7 @@ fn the_switch_the_start_and_check_config_name_a_file_that_was_passed_over() {
     put(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
     let (code, output) = muster(&["check-config"], node.folder());
-    assert!(code == Some(0) && output.contains("warning: a node starts without this file"), "{output}");
+    assert!(code == Some(0) && output.contains("warning: the node will skip this file"), "{output}");
 
     let named = config.text("lookup", "type", "guest");
     node.write_settings(named.clone());

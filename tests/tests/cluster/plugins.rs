@@ -1,4 +1,4 @@
-//! Versions of plugins in a cluster: sent to one member, judged by each, active on all at the same time.
+//! Cluster rollout of plugins: installed on one member, evaluated by each, activated on all together.
 
 use muster_test_guests::component;
 use muster_tests::lines::{LineTarget, Script};
@@ -18,13 +18,14 @@ const MANIFEST: &str = "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[gr
 const SERVICE: &str = "checked-by-guest";
 const WITH_SECRET: &str = "checked-with-a-secret";
 const INSTANCES: u16 = 12;
-/// From a command to its end, on a machine that does much else.
+/// Timeout for a command to complete on a busy machine.
 const DONE: Duration = Duration::from_secs(120);
 
-/// One verdict turns an instance, so that a single wrong one is seen; a few answers are enough to go on.
+/// One verdict causes a health transition, so that a single wrong one is visible. A few probes complete each
+/// rollout stage.
 fn quick(config: Config) -> Config {
     let mut config = config
-        // the versions that are sent are not signed
+        // The test plugins are unsigned.
         .text("plugins", "unsigned", "warn")
         .set("plugins", "cluster-grants", "true")
         .text("secrets", "probe", "Marked-Secret-of-the-check")
@@ -50,7 +51,7 @@ fn quick(config: Config) -> Config {
     config
 }
 
-/// Sends a version to one member.
+/// Installs a version through one member and returns its digest.
 fn install(node: &Node, version: &str, approve: &str) -> String {
     let path = format!(
         "/nacos/v3/admin/muster/plugins/install?manifest={}&approve={}",
@@ -65,13 +66,13 @@ fn versions(node: &Node) -> Value {
     node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0].clone()
 }
 
-/// What every member says of the plugin, asked of one of them.
+/// Returns every member's view of the plugin, queried through `node`.
 fn on_members(node: &Node) -> Vec<Value> {
     let told = node.get("/nacos/v3/admin/muster/plugins/versions?scope=cluster&name=guest").data();
     told.as_array().cloned().unwrap_or_default()
 }
 
-/// Waits until this version is the active one of every member that runs, and none is on its way.
+/// Waits until this version is active on every running member and no rollout is in progress.
 #[track_caller]
 fn all_active(cluster: &Cluster, sha256: &str) {
     eventually(DONE, || {
@@ -90,7 +91,7 @@ fn healthy(node: &Node) -> usize {
     list.as_array().into_iter().flatten().filter(|one| one["healthy"] == true).count()
 }
 
-/// Persistent instances that `guest` checks, once every member calls all of them healthy.
+/// Registers persistent instances checked by `guest`, and waits until every member reports them healthy.
 fn load(cluster: &Cluster, target: &LineTarget) {
     let node = cluster.node(0);
     node.post(format!("/nacos/v1/ns/service?serviceName={SERVICE}")).ok();
@@ -108,9 +109,9 @@ fn load(cluster: &Cluster, target: &LineTarget) {
     });
 }
 
-/// Stores a checker that wants a secret, of a service that is there; answers the status.
+/// Stores an HTTP checker that needs a secret, and returns the response status.
 fn store_http(node: &Node) -> u16 {
-    // there is one already the second time
+    // Fails on later calls, when the service exists.
     node.post(format!("/nacos/v1/ns/service?serviceName={WITH_SECRET}"));
     let query = format!("serviceName={WITH_SECRET}&clusterName=DEFAULT&checkPort=80");
     let checker =
@@ -120,7 +121,7 @@ fn store_http(node: &Node) -> u16 {
     node.put(path).status
 }
 
-/// Waits until every member that runs grants HTTP these secrets.
+/// Waits until every running member grants these secrets to the HTTP plugin.
 #[track_caller]
 fn all_grant(cluster: &Cluster, secrets: &[&str]) {
     let granted = |node: &Node| {
@@ -132,7 +133,7 @@ fn all_grant(cluster: &Cluster, secrets: &[&str]) {
     });
 }
 
-/// Waits until every member says, asked over another one, that this version is its active one.
+/// Waits until the cluster-wide query through `node` shows this version active on every member.
 #[track_caller]
 fn every_member_tells(node: &Node, sha256: &str) {
     let told = eventually(DONE, || {
@@ -144,7 +145,7 @@ fn every_member_tells(node: &Node, sha256: &str) {
     assert!(told.iter().map(called).sum::<u64>() > 0, "each member counts its own calls: {told:#?}");
 }
 
-/// What one member was granted is in force on all, and taken back on all.
+/// A grant or revocation at one member applies on all.
 #[track_caller]
 fn the_secret_is_sent(cluster: &Cluster, target: &HttpTarget) {
     all_grant(cluster, &["probe"]);
@@ -163,7 +164,7 @@ fn the_secret_is_sent(cluster: &Cluster, target: &HttpTarget) {
     assert_eq!(store_http(cluster.node(0)), 400);
 }
 
-/// What one member was told to narrow is narrowed by all, and freed on all.
+/// Binding or unbinding a filter at one member applies on all.
 #[track_caller]
 fn a_filter_narrows_on_all(cluster: &Cluster) {
     let count = |node: &Node| {
@@ -199,7 +200,7 @@ fn a_version_sent_to_one_member_becomes_active_on_all_and_can_be_rolled_back_on_
     let target = LineTarget::open(Script::Greet(b"well".to_vec()));
     load(&cluster, &target);
 
-    // one that breaks: the member that finds it out tells the others
+    // A version that traps: the member that detects it notifies the others.
     install(cluster.node(1), "subtly_wrong:breaks", "");
     eventually(DONE, || {
         let seen: Vec<Value> = cluster.all().map(versions).collect();
@@ -209,7 +210,7 @@ fn a_version_sent_to_one_member_becomes_active_on_all_and_can_be_rolled_back_on_
     });
     all_active(&cluster, &first);
 
-    // one that asks for more, which an operator approves once for all members
+    // A version that requests more grants, approved once for all members.
     install(cluster.node(1), "counts_calls", "");
     let digest = eventually(DONE, || {
         let failed = versions(cluster.node(1))["failed"]["message"].clone();
@@ -221,7 +222,8 @@ fn a_version_sent_to_one_member_becomes_active_on_all_and_can_be_rolled_back_on_
     cluster.node(2).post("/nacos/v3/admin/muster/plugins/rollback?name=guest").data();
     all_active(&cluster, &first);
 
-    // a member that was away gets the version from the others, not from where it came from, and hears of grants
+    // A member that was down gets the version from its peers, not from the original source, and learns of new
+    // grants.
     let target_of_http = HttpTarget::open(200);
     assert_eq!(store_http(cluster.node(2)), 400);
     cluster.kill(2);
@@ -250,7 +252,7 @@ fn a_version_sent_to_one_member_becomes_active_on_all_and_can_be_rolled_back_on_
     }
 }
 
-/// While all targets are well, a check that passes everything looks as good as any.
+/// While all targets are healthy, a check that always passes looks correct.
 #[test]
 fn no_check_that_is_subtly_wrong_becomes_active() {
     let cluster = Cluster::start_with(3, quick);
@@ -301,7 +303,7 @@ fn a_version_that_one_member_refuses_becomes_active_nowhere() {
     });
 }
 
-/// A folder with a version of `guest` that `team.key` in it has signed, and the public key.
+/// Returns a directory with a version of `guest` signed by its `team.key`, and the public key.
 fn signed(version: &str) -> (TempDir, String) {
     let folder = TempDir::with_prefix("muster-signed-").expect("a temporary folder");
     std::fs::write(folder.path().join("guest.wasm"), component(version)).expect("written");
@@ -313,7 +315,7 @@ fn signed(version: &str) -> (TempDir, String) {
     (folder, key.trim().to_owned())
 }
 
-/// Every member looks at the signature for itself, wherever it got the files from.
+/// Every member verifies the signature itself, wherever the files came from.
 #[test]
 fn a_signed_file_in_the_folder_of_one_member_becomes_active_on_all() {
     let ((made, key), folder) = (signed("connects"), TempDir::new().expect("a temporary folder"));

@@ -1,4 +1,4 @@
-//! What operators see of a cluster that loses members: `muster status`, metrics, and the log.
+//! Monitoring a cluster that loses members: `muster status`, metrics and the log.
 
 use muster_tests::node::binary;
 use muster_tests::seen::{all_up, leader};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const SOON: Duration = Duration::from_secs(60);
 
-/// `muster status` of the cluster, asked by way of this node: exit code and text.
+/// Runs `muster status` against `node` and returns the exit code and output.
 fn status(node: &Node) -> (Option<i32>, String) {
     let server = format!("http://127.0.0.1:{}", node.port());
     let output =
@@ -27,7 +27,6 @@ fn wait_said(node: &Node, code: i32, wanted: &[&str]) -> String {
     })
 }
 
-/// Lines of the Raft library in the log.
 fn lines(node: &Node) -> usize {
     node.log().lines().filter(|line| line.contains("openraft")).count()
 }
@@ -39,15 +38,15 @@ fn a_member_that_dies_is_seen_at_a_glance_and_does_not_fill_the_log() {
     let leads = leader(&cluster, 3);
     let (gone, left) = ((leads + 1) % 3, (leads + 2) % 3);
     for node in cluster.all() {
-        let said = wait_said(node, 0, &["All is well."]);
+        let said = wait_said(node, 0, &["The cluster is healthy."]);
         assert_eq!(said.lines().filter(|line| line.contains(" UP ")).count(), 3, "{said}");
     }
     let (before, held) =
         (lines(cluster.node(leads)), cluster.node(leads).metric("muster_log_held_lines_total"));
 
     cluster.kill(gone);
-    let said = wait_said(cluster.node(leads), 1, &["Not well:", " is DOWN: it is not reached"]);
-    assert!(!said.contains("nothing durable can be written"), "two of three can write: {said}");
+    let said = wait_said(cluster.node(leads), 1, &["Problems:", " is DOWN: unreachable"]);
+    assert!(!said.contains("durable writes fail"), "two of three can write: {said}");
     let node = cluster.node(leads);
     eventually(SOON, || {
         let now = node.metric("muster_log_held_lines_total") - held;
@@ -58,12 +57,12 @@ fn a_member_that_dies_is_seen_at_a_glance_and_does_not_fill_the_log() {
     assert!((node.metric("muster_writes_possible") - 1.0).abs() < 0.1);
 
     cluster.kill(left);
-    wait_said(cluster.node(leads), 1, &["nothing durable can be written"]);
+    wait_said(cluster.node(leads), 1, &["durable writes fail"]);
     assert!(cluster.node(leads).metric("muster_writes_possible") < 0.1);
     for _ in 0..10 {
         let (_, said) = status(cluster.node(leads));
         assert!(said.contains("2 of the 3 voters"), "who is needed is said for as long as it is so: {said}");
     }
     cluster.revive_all();
-    wait_said(cluster.node(left), 0, &["All is well."]);
+    wait_said(cluster.node(left), 0, &["The cluster is healthy."]);
 }

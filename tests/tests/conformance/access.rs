@@ -1,4 +1,4 @@
-//! Logging in, and users, roles and permissions.
+//! Authentication, users, roles and permissions.
 
 use crate::common::SOON;
 use muster_tests::login::{Somebody, administer, closed, first_password, log_in, token_of};
@@ -7,7 +7,7 @@ use muster_tests::{Config, Node, Request, encode, eventually, name, wait::hold};
 use serde_json::json;
 use std::sync::OnceLock;
 
-/// The node that all tests share which take nobody's rights away.
+/// Returns the node shared by tests that do not affect other tests' permissions.
 fn node() -> &'static Node {
     static NODE: OnceLock<Node> = OnceLock::new();
     NODE.get_or_init(|| closed(Config::new()))
@@ -93,7 +93,7 @@ fn a023_a042_a043_a_reader_of_one_namespace_reads_there_and_learns_nothing_of_ot
     read("dev").is(200, "text-of-dev");
     assert_eq!(read("prod").status, 403);
     assert_eq!(reader.send("POST", &format!("{CONFIG}&tenant=dev&content=x")).status, 403);
-    // the parameter names one namespace and the list another
+    // The parameter and the list name different namespaces.
     let lines = "a.yaml\u{2}G\u{2}\u{2}dev\u{1}a.yaml\u{2}G\u{2}\u{2}prod\u{1}";
     let target = format!("/nacos/v1/cs/configs/listener?tenant=dev&Listening-Configs={}", encode(lines));
     reader.send("POST", &target).is(200, "a.yaml%02G%02dev%01\n");
@@ -108,7 +108,7 @@ fn a023_a042_a043_a_reader_of_one_namespace_reads_there_and_learns_nothing_of_ot
     assert_eq!(seen, ["dev"]);
 }
 
-/// A subscription lives as long as its connection, and a right may not.
+/// A subscription lasts as long as its connection, but the permission can be revoked earlier.
 #[test]
 fn who_lost_a_right_hears_no_more_of_what_he_subscribed_to() {
     let (first, service) = (Somebody::first(node()), name("orders"));
@@ -185,7 +185,7 @@ fn a030_a031_a032_a033_a034_a036_a039_what_cannot_be_is_refused_with_the_reason(
         ("POST", "roles?role=r&username=nobody", "user 'nobody' not found!"),
         ("POST", "permissions?role=ghosts&resource=dev:*:*&action=r", "role ghosts not found!"),
         ("DELETE", "users?username=nacos", "cannot delete admin: nacos"),
-        ("POST", "users?username=x&password=nacos", "this password is in manuals"),
+        ("POST", "users?username=x&password=nacos", "the password is a well-known default"),
     ] {
         first.send(method, &format!("/nacos/v1/auth/{target}")).has(400, says);
     }
@@ -209,8 +209,8 @@ fn a037_a038_the_first_administrator_is_made_by_who_can_read_a_file_and_once() {
     let state = |node: &Node| node.get("/nacos/v1/console/server/state").json()["auth_admin_request"].clone();
     assert_eq!(state(&node), "true");
     let create = |more: &str| node.post(format!("/nacos/v3/auth/user/admin?password=other-pass-1{more}"));
-    create("").has(403, "muster access first");
-    create("&bootstrapToken=guessed").has(403, "muster access first");
+    create("").has(403, "muster access bootstrap");
+    create("&bootstrapToken=guessed").has(403, "muster access bootstrap");
     let file = node.data().join("first-administrator.token");
     assert!(file.exists());
     administer(&node);
@@ -224,13 +224,13 @@ fn clients_need_no_login_until_that_is_said() {
     let node = Node::start();
     administer(&node);
     node.post(format!("{CONFIG}&content=x")).is(200, "true");
-    // SDKs with a name and a password that nobody ever asked for go on working
+    // SDKs configured with credentials that were never checked keep working.
     let reply = log_in(&node, "nacos", "left over");
     assert_eq!((&reply.json()["globalAdmin"], &reply.json()["anonymous"]), (&json!(false), &json!(true)));
     let anybody = Somebody { node: &node, token: token_of(&reply) };
     anybody.send("GET", CONFIG).is(200, "x");
     assert_eq!(anybody.send("GET", "/nacos/v1/auth/users?search=accurate").status, 403);
-    // administration does, from this machine, too
+    // Administration requires a login, even from localhost.
     assert_eq!(node.put("/nacos/v1/ns/operator/switches?entry=healthCheckTimes&value=2").status, 403);
     assert_eq!(node.get("/nacos/v3/admin/muster/plugins").status, 403);
     assert_eq!(node.get("/nacos/v3/admin/muster/backup").status, 403);
@@ -286,7 +286,7 @@ fn the_record_says_who_changed_what() {
 #[test]
 fn a_cluster_from_before_there_were_logins_stays_open_until_it_has_an_administrator_and_says_so() {
     const SWITCHES: &str = "/nacos/v3/admin/ns/ops/switches?entry=pushEnabled&value=true";
-    // What was registered then is on other machines.
+    // The instances in the fixture are on other hosts.
     let config = Config::new().set("health", "targets", r#"["127.0.0.0/8"]"#);
     let node = Node::over(config, |data| {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../host/raft/tests/fixtures/0.1.0/muster.redb");
@@ -296,7 +296,7 @@ fn a_cluster_from_before_there_were_logins_stays_open_until_it_has_an_administra
     let from_elsewhere = || node.send(&Request::new("PUT", SWITCHES).header("X-Forwarded-For", "127.9.9.9"));
     assert_eq!(from_elsewhere().status, 200);
     eventually(4 * SOON, || {
-        let said = node.log().contains("everybody who reaches this node may administer the cluster");
+        let said = node.log().contains("anyone who can reach this node can administer the cluster");
         hold(said, || node.log())
     });
     administer(&node);

@@ -1,4 +1,4 @@
-//! Every hole that Nacos had, by name: none of them is here. Source: the security advisories of Nacos.
+//! Regression tests for known Nacos vulnerabilities. Source: the Nacos security advisories.
 
 use muster_tests::login::{Somebody, closed, first_password, log_in};
 use muster_tests::node::binary;
@@ -39,7 +39,7 @@ fn cve_2020_19676_an_api_asks_by_itself_whether_one_may() {
     }
 }
 
-/// The port on which members and clients talk took any object of Java, and made it.
+/// Nacos deserialized arbitrary Java objects on the port used by members and clients.
 #[test]
 fn cnvd_2023_45001_objects_of_another_language_are_not_read() {
     for port in [node().port(), node().grpc().port()] {
@@ -50,7 +50,7 @@ fn cnvd_2023_45001_objects_of_another_language_are_not_read() {
             stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
             stream.write_all(&[object, b"\r\n\r\n"].concat()).unwrap();
             let mut answer = Vec::new();
-            // Closed with or without a word; a reset is as good.
+            // The node may close with or without a response, or reset the connection.
             if let Err(error) = stream.read_to_end(&mut answer) {
                 assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{port}");
             }
@@ -104,10 +104,10 @@ fn cve_2021_29442_cnvd_2020_67618_qvd_2024_26473_no_sql_is_taken() {
     }
 }
 
-/// An answer that says that one is an administrator makes nobody one.
+/// A forged response that claims administrator status grants nothing.
 #[test]
 fn cve_2021_43116_qvd_2023_6271_no_token_of_a_sample_secret_counts() {
-    // of the user nacos until 2100, signed with the secret that was in the settings of Nacos until 2.2.0
+    // Token for user nacos, valid until 2100, signed with the default secret of Nacos before 2.2.0.
     let token = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJuYWNvcyIsImV4cCI6NDEwMjQ0NDgwMH0.Ne9QT0coKw7Buxszf22cTOD-AGvJ1fRhyZT2hYdEojY";
     let reply = node().get(format!("{USERS}&accessToken={token}"));
     assert_eq!((reply.status, &reply.value()["message"]), (403, &"Invalid signature".into()));
@@ -141,7 +141,7 @@ fn cve_2021_44667_what_was_sent_is_text_in_the_answer() {
 fn first_administrator_race_who_comes_first_is_nobody() {
     let fresh = Node::start();
     for path in ["/nacos/v1/auth/users/admin", "/nacos/v3/auth/user/admin"] {
-        fresh.post(format!("{path}?password=whoever-comes-first")).has(403, "muster access first");
+        fresh.post(format!("{path}?password=whoever-comes-first")).has(403, "muster access bootstrap");
     }
 }
 
@@ -179,8 +179,8 @@ fn cve_2025_22228_a_long_password_is_not_matched_by_its_beginning() {
     assert_eq!(log_in(node(), "long", &format!("{password}x")).status, 403);
 }
 
-/// A login is a matter of this cluster: passwords and tokens are in no log, metric, record or backup, also where a client puts
-/// them into the address.
+/// Passwords and tokens never appear in logs, metrics, the audit log or backups, even if a client puts them
+/// in the URL.
 #[test]
 fn token_in_url_a046_no_secret_is_written_anywhere() {
     let node = closed(Config::new().env("MUSTER_LOG", "trace"));
@@ -207,7 +207,7 @@ fn token_in_url_a046_no_secret_is_written_anywhere() {
         ("backup", get("/nacos/v3/admin/muster/backup")),
         ("status", get("/nacos/v3/admin/muster/status")),
     ];
-    // The search finds what is there.
+    // Positive control: the search finds the planted name.
     assert!(written[2].1.contains(&planted) && written[3].1.contains(&planted));
     for (place, text) in written {
         for secret in [MARKER, &first.token, &key] {
@@ -227,7 +227,7 @@ fn a044_a_first_password_that_is_in_manuals_is_refused_by_name() {
     let checked = Command::new(binary()).arg("check-config").arg(&file).output().unwrap();
     let said = String::from_utf8_lossy(&checked.stderr).into_owned();
     assert!(
-        !checked.status.success() && said.contains("access.bootstrap-password: this password is in manuals"),
+        !checked.status.success() && said.contains("access.bootstrap-password: the password is a well-known default"),
         "{said}"
     );
 }
@@ -240,6 +240,6 @@ fn whoever_guesses_has_to_wait() {
     let mut statuses = (0..100).map(|guess| log_in(&node, "nacos", &format!("guess-{guess}")).status);
     assert_eq!(statuses.next(), Some(403));
     assert_eq!(statuses.find(|status| *status != 403), Some(429));
-    // who is in stays in
+    // The correct password is still accepted.
     assert_eq!(log_in(&node, "nacos", &first_password()).status, 200);
 }

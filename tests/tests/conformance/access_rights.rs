@@ -1,5 +1,5 @@
-//! Every route and every gRPC request, asked by nobody, by a reader and by a writer, and held against the one table of rights,
-//! `host/server/RIGHTS.md`.
+//! Sends every HTTP and gRPC request anonymously, as a reader and as a writer, and checks the results against
+//! the documented permission table.
 
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{Somebody, closed};
@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 const BEGIN: &str = "<!-- test:rights -->\n";
 const END: &str = "<!-- /test:rights -->";
 
-/// What is in the namespace that nobody else may see.
+/// Marker in the data of the namespace that other users must not see.
 const HIDDEN: &str = "zebra";
 
 struct Walk {
@@ -40,7 +40,7 @@ fn walk() -> &'static Walk {
     })
 }
 
-/// A request to a route, whose parameters name what is in `prod`, or nothing in there.
+/// Builds a request target in `prod`. If `named`, its parameters name the hidden resources.
 fn target(path: &str, named: bool) -> String {
     let path = path.replace('*', "prod%23%23DEFAULT_GROUP@@x");
     let names = if named {
@@ -66,7 +66,7 @@ fn the_table_of_rights_is_that_of_the_node() {
     assert_eq!(found, Some(&*table), "host/server/RIGHTS.md should have between its marks:\n{table}");
 }
 
-/// What an operator is refused at `/v1/ns/ops`, nobody does at `/v3/admin/ns/ops`.
+/// An operation denied at `/v1/ns/ops` must also be denied at `/v3/admin/ns/ops`.
 #[test]
 fn all_generations_of_an_api_need_the_same_right() {
     let mut rights: BTreeMap<(String, &str), BTreeSet<&str>> = BTreeMap::new();
@@ -82,13 +82,13 @@ fn all_generations_of_an_api_need_the_same_right() {
     assert!(rights.contains_key(&("ns/ops/switches".into(), "PUT")), "{rights:?}");
 }
 
-/// Which of them are refused where they should not be, or answered where they should be refused.
+/// Returns the routes that leak hidden data or accept a request that they should deny.
 fn wrong(who: Option<&Somebody<'_>>, is_let_in: impl Fn(&str) -> bool) -> Vec<String> {
     let walk = walk();
     let mut wrong = Vec::new();
     for (path, method, right) in walk.rights.iter().filter(|(_, method, _)| method != "gRPC") {
         let method = if method == "ANY" { "GET" } else { method };
-        // what waits for a change, or for the members, and what takes everybody's rights away
+        // These routes block, waiting for a change or for other members, or could remove all permissions.
         let is_held = path.ends_with("/backup") || (path.ends_with("/listener") && method == "POST");
         for named in [true, false] {
             let target = target(path, named);
@@ -114,7 +114,7 @@ fn a022_nobody_gets_in_but_where_it_is_open() {
     assert_eq!(wrong(None, |right| right == "open"), [""; 0]);
 }
 
-/// Who may read in another namespace reads nothing of this one, and changes nothing anywhere.
+/// Read permission on another namespace allows no reads in this one, and no writes anywhere.
 #[test]
 fn a_reader_of_another_namespace_sees_nothing_of_this_one() {
     let reader = Somebody::first(&walk().node).create("reader", &[("dev:*:*", "r")]);

@@ -1,4 +1,4 @@
-//! Beats and what happens without them.
+//! Heartbeats and instance expiry.
 
 use crate::common::{
     LASTING, SOON, beat, grpc_register, host, listed, node, register, secs, texts, turn, wait_listed,
@@ -25,7 +25,7 @@ fn n088_a_beat_is_answered_with_the_interval() {
     let full = json!({"cluster": "DEFAULT", "ip": ip, "port": 8080, "serviceName": format!("DEFAULT_GROUP@@{s}"),
         "weight": 1.0, "metadata": {}, "ephemeral": true, "scheduled": false, "period": 5000, "stopped": false});
     assert_eq!(full_beat(node(), &s, &full, ""), expected);
-    // the beat in the body, as Java sends it
+    // The heartbeat in the body, as the Java client sends it.
     let query = format!("serviceName={s}&clusterName=DEFAULT&ip={ip}&port=8080");
     let form = Request::new("PUT", format!("/nacos/v1/ns/instance/beat?{query}"));
     let reply = node().send(&form.form(format!("beat={}", encode(&full.to_string()))));
@@ -84,7 +84,8 @@ fn n094_n095_interval_and_light_beats_follow_switches() {
     assert_eq!(beat(&node, "orders", &ip)["clientBeatInterval"], 3000);
 }
 
-/// Watches one instance: when it turned unhealthy, and when it was gone. The clock runs since before its last word.
+/// Returns when the instance became unhealthy and when it was removed. `clock` must start before its last
+/// heartbeat.
 fn life(clock: &Clock, service: &str, ip: &str, limit: Duration) -> (Duration, Duration) {
     let ill = eventually(limit, || match listed(node(), service).first() {
         Some(host) if *host == format!("{ip}:8080=false") => Ok(clock.elapsed()),
@@ -97,7 +98,7 @@ fn life(clock: &Clock, service: &str, ip: &str, limit: Duration) -> (Duration, D
     (ill, gone)
 }
 
-/// Allows the 5 s between scans that Nacos has.
+/// Allows for Nacos's scan interval of 5 s.
 #[track_caller]
 fn within(time: Duration, from: f64) {
     assert_timer(time, from..=from + 5.0);
@@ -177,7 +178,7 @@ fn n102_with_checks_off_silence_changes_nothing() {
         let now = listed(&node, "orders");
         hold(now == [format!("{ip}:8080=true")], || format!("{now:?}"))
     });
-    // and on again: the silence counts from the last beat
+    // After checks are re-enabled, the timeout runs from the last heartbeat.
     turn(&node, "check", "true");
     wait_listed(&node, "orders", secs(14.0), &[]);
 }
@@ -186,7 +187,7 @@ fn n102_with_checks_off_silence_changes_nothing() {
 fn n104_a_beat_changes_neither_weight_nor_metadata() {
     let (s, ip) = (name("orders"), addr());
     register(node(), &s, &ip, "&weight=2&metadata=a%3D1&clusterName=None");
-    // as the Python client beats: no cluster, though it registered in one called None
+    // The Python client omits the cluster from heartbeats, although it registers in one named None.
     let full = json!({"serviceName": s, "ip": ip, "port": 8080, "weight": 9.0, "ephemeral": true, "metadata": {"z": "1"}});
     assert_eq!(full_beat(node(), &s, &full, "&groupName=DEFAULT_GROUP")["code"], 10200);
     let now = host(node(), &s);
@@ -194,12 +195,12 @@ fn n104_a_beat_changes_neither_weight_nor_metadata() {
     assert_eq!(now["clusterName"], "None");
 }
 
-/// `ip:port#true` while there is such a client.
+/// Returns whether the client `ip:port#true` exists.
 fn client(id: &str) -> bool {
     texts(&node().get("/nacos/v2/ns/client/list").data()).iter().any(|c| c == id)
 }
 
-/// As when the machine is moved while it runs: beats wait in the node's sockets, or are repeated.
+/// Simulates live migration of the machine: heartbeats queue up in the node's sockets or are retried.
 #[test]
 fn a_node_that_stood_still_takes_nobody_for_silent() {
     let node = Node::start();
@@ -208,7 +209,7 @@ fn a_node_that_stood_still_takes_nobody_for_silent() {
     grpc_register(&client, &s, &connected);
     let clock = Clock::start();
     register(&node, &s, &beating, "");
-    // how long it was silent before: on a busy machine that is not nothing
+    // Time since the last heartbeat before the pause, which matters on a busy machine.
     let mut silent = secs(0.0);
     node.pause_while(|| {
         silent = clock.elapsed();
@@ -226,8 +227,8 @@ fn a_node_that_stood_still_takes_nobody_for_silent() {
     };
     let patience = secs(13.0).saturating_sub(silent).min(secs(8.0));
     never(patience, || hold(seen() == all(true), || format!("{:?}", seen())));
-    assert!(node.log().contains("this node stood still"), "{}", node.log());
-    // its time goes on: who is silent from now on is
+    assert!(node.log().contains("this node was stalled"), "{}", node.log());
+    // The clock resumes: heartbeats missed from now on count.
     eventually(secs(20.0), || hold(seen() == all(false), || format!("{:?}", seen())));
 }
 

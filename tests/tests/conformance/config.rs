@@ -1,4 +1,4 @@
-//! Configurations over HTTP, in all generations.
+//! Configurations over HTTP, in all API versions.
 
 use crate::common::node;
 use muster_tests::{Config, Node, Reply, Request, encode, name};
@@ -11,7 +11,7 @@ fn md5(text: &str) -> String {
     found.header("content-md5").expect("a digest").to_owned()
 }
 
-/// Publishes `text` as `id`, and reads it.
+/// Publishes `text` as `id` and reads it back.
 #[track_caller]
 fn publish(id: &str, text: &str, more: &str) -> Reply {
     form(V1, &format!("dataId={id}&group=G&content={}{more}", encode(text))).is(200, "true");
@@ -95,7 +95,7 @@ fn c011_c014_c015_c016_what_does_not_fit_is_refused_and_nothing_is_stored() {
 
 #[test]
 fn c012_c013_ten_mebibytes_fit_and_no_more() {
-    // a node of its own, since others wait while this one writes
+    // Use a separate node, because this large write would block other tests.
     let (node, text) = (Node::start(), "x".repeat(10 << 20));
     let publish = |text: &str| {
         let body = format!("dataId=large&group=G&content={text}");
@@ -379,7 +379,7 @@ fn a_text_that_is_not_what_its_type_says_is_pointed_at() {
     let strict = Node::with(rule);
     let refused =
         strict.http().send(&Request::new("POST", V1).form("dataId=a&group=G&type=toml&content=a%20%3D"));
-    refused.has(400, "the text is no toml: line 1, column");
+    refused.has(400, "the content is not valid toml: line 1, column");
 }
 
 #[test]
@@ -407,7 +407,7 @@ fn what_was_acknowledged_anywhere_is_read_where_that_is_asked_for() {
     node().get(format!("{V1}?dataId={id}&group=G&consistency=linear")).has(400, "'strong' or 'default'");
 }
 
-/// Nacos 2.5's console shows a change by this call.
+/// The Nacos 2.5 console uses this endpoint to show a change.
 #[test]
 fn a_change_is_shown_with_both_of_its_sides() {
     let id = name("sides");
@@ -425,7 +425,7 @@ fn a_change_is_shown_with_both_of_its_sides() {
     assert_eq!(shown, [["two", "three"], ["one", "two"], ["", "one"]]);
 }
 
-/// Source: nacos-config.md §1.8, §2.13. In Nacos a quota counts only where a setting of the server says so.
+/// Source: nacos-config.md §1.8, §2.13. Nacos enforces quotas only if a server setting enables them.
 #[test]
 fn a_quota_counts_once_it_was_set() {
     let path = "/nacos/v1/cs/capacity";
@@ -446,9 +446,9 @@ fn a_quota_counts_once_it_was_set() {
     set("quota=2&maxSize=3");
     assert_eq!((&capacity()["quota"], &capacity()["maxSize"]), (&json!(2), &json!(3)));
     publish("two", "x").is(200, "true");
-    publish("three", "x").is(400, &format!("namespace '{tenant}' may have 2 configurations, and has them"));
+    publish("three", "x").is(400, &format!("namespace '{tenant}' has reached its quota of 2 configurations"));
     publish("two", "yyy").is(200, "true");
-    let long = format!("a configuration of namespace '{tenant}' may have 3 bytes, and this one has 4");
+    let long = format!("content of 4 bytes exceeds the quota of 3 bytes per configuration in namespace '{tenant}'");
     publish("two", "long").is(400, &long);
     let v3 = Request::new("POST", "/nacos/v3/admin/cs/config")
         .form(format!("dataId=three&groupName=G&namespaceId={tenant}&content=x"));

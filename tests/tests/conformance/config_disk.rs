@@ -1,6 +1,6 @@
-//! What configurations take on the disk, and how a full disk is cleaned up.
+//! Disk usage of configurations, and recovery from a full disk.
 //!
-//! The disk is full by a limit on the size of files, which the node treats as its free space.
+//! A full disk is simulated with a file size limit, which the node treats as its free space.
 
 use muster_tests::wait::hold;
 use muster_tests::{Node, Reply, Request, eventually};
@@ -25,7 +25,7 @@ fn history(node: &Node, id: &str) -> u64 {
         .expect("a number")
 }
 
-/// Bytes that the data directory takes on the disk.
+/// Returns the disk usage of the data directory in bytes.
 fn usage(node: &Node) -> u64 {
     let files = std::fs::read_dir(node.data())
         .expect("the data directory")
@@ -33,7 +33,7 @@ fn usage(node: &Node) -> u64 {
     files.filter(|file| file.is_file()).map(|file| file.blocks() * 512).sum()
 }
 
-/// Bytes that the node keeps free of new data.
+/// Returns the free space that the node reserves, in bytes.
 fn reserve(node: &Node) -> u64 {
     (node.metric("muster_disk_size_bytes") as u64 / 20).clamp(4 * MIB, 64 * MIB)
 }
@@ -45,7 +45,7 @@ fn large_content_takes_at_most_three_times_its_size() {
         publish(&node, "small", "x").is(200, "true");
         let (before, content) = (usage(&node), "x".repeat(size as usize));
         publish(&node, "large", &content).is(200, "true");
-        // Stopping writes the rows that are still in memory.
+        // Stopping flushes the rows that are still in memory.
         node.stop();
         let grown = usage(&node).saturating_sub(before);
         println!("{size} bytes take {grown}");
@@ -74,7 +74,8 @@ fn a_write_that_does_not_fit_is_refused_whole_and_a_deletion_frees_space() {
     let content = "x".repeat(MIB as usize);
     publish(&node, "deleted", &content.repeat(2)).is(200, "true");
     publish(&node, "kept", &content).is(200, "true");
-    // Compaction may add the unwritten half of the file to this, and still leaves less than 10 MiB take.
+    // Compaction may add the unwritten half of the file to this, which is still too little for 10 MiB of
+    // content.
     node.limit_growth(Some(reserve(&node) + 8 * MIB));
     publish(&node, "small", "x").is(200, "true");
     let log = || node.get("/nacos/v3/admin/core/ops/raft").data()["lastLog"].clone();

@@ -51,7 +51,7 @@ fn c093_c094_c096_what_matches_is_told_and_then_what_comes_and_goes() {
     node().delete(format!("/nacos/v1/cs/configs?dataId={new}&group=G")).is(200, "true");
     eventually(SOON, || changes(&["CONFIG_CHANGED", "DELETE_CONFIG"]));
 
-    // What it knows is not told again; what is no longer there is.
+    // Known keys are not sent again; deleted ones are reported.
     let mut known: Vec<String> = ids.iter().map(|id| format!("{id}+G+public")).collect();
     known.push(format!("{stem}-gone+G+public"));
     watch(&watcher, &pattern, "WATCH", &known.iter().map(String::as_str).collect::<Vec<_>>());

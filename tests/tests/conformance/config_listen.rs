@@ -1,4 +1,4 @@
-//! Who is told of changes: long polls over HTTP, and connections.
+//! Change notifications, over HTTP long polls and gRPC connections.
 
 use crate::common::{SOON, client, node, secs};
 use muster_tests::grpc::SETUP;
@@ -15,7 +15,7 @@ fn publish(id: &str, tenant: &str, text: &str) {
     node().post(query).is(200, "true");
 }
 
-/// What somebody is answered who has `lines`, and how long it took.
+/// Long-polls with `lines`. Returns the response and the elapsed time.
 fn poll(lines: &str, timeout: Option<&str>, more: &[(&str, &str)]) -> (Reply, Duration) {
     let clock = Clock::start();
     let body = format!("Listening-Configs={}", encode(lines));
@@ -29,7 +29,7 @@ fn poll(lines: &str, timeout: Option<&str>, more: &[(&str, &str)]) -> (Reply, Du
     (reply, clock.elapsed())
 }
 
-/// Whoever listens to `id`, by address.
+/// Returns the listeners of `id`, by address.
 fn listeners(id: &str) -> Value {
     node().get(format!("{V1}/listener?dataId={id}&group=G")).json()["lisentersGroupkeyStatus"].clone()
 }
@@ -94,7 +94,7 @@ fn c063_c064_c065_c071_c072_a_change_ends_the_poll_and_the_same_text_does_not() 
     publish(&id, "", "b");
     let (reply, _) = waiting.join().expect("an answer");
     reply.is(200, &format!("{id}%02G%01\n"));
-    // a second, and some for a busy machine; the poll would last 30
+    // One second plus slack for a busy machine; the poll would last 30 s.
     assert!(clock.elapsed() < SOON, "{:?}", clock.elapsed());
 
     let waiting = held("92eb5ffee6ae2fec3ad71c777531578f");
@@ -258,7 +258,7 @@ fn a_client_is_stale_from_the_first_change_until_it_is_sent_its_text() {
     assert!(stale[0] == "" && stale[1] == "beta" && stale[2].is_u64(), "{stale}");
     fetch();
     assert_eq!(held(), json!(["beta", "beta", null]));
-    node().get("/nacos/v3/admin/muster/explain/listener?ip=orders").has(400, "'orders' is no IP address");
+    node().get("/nacos/v3/admin/muster/explain/listener?ip=orders").has(400, "'orders' is not an IP address");
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn c089_c112_an_answer_of_another_type_counts_and_the_same_text_is_no_change() {
         (all["modifyTime"].as_u64(), node().get(past).data()["totalCount"].clone())
     };
     let before = known();
-    // longer than an answer is waited for
+    // Longer than the acknowledgement timeout.
     never(secs(7.0), || hold(told(&client, &id).len() == 1, || "told again".into()));
     publish(&id, "", "a");
     let after = known();

@@ -1,4 +1,4 @@
-//! Long texts and lists: whole for each reader, and not in the node's memory once for each.
+//! Large content and lists: every reader gets them complete, without a copy per reader in the node's memory.
 
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::hold;
@@ -19,7 +19,7 @@ fn get(node: &Node, target: &str) -> Reply {
     node.http().send(&Request::new("GET", target).held())
 }
 
-/// Clients that have asked for `target`, and read nothing.
+/// Opens clients that request `target` and never read the response.
 fn unread(node: &Node, target: &str, count: usize) -> Vec<TcpStream> {
     let ask = |_| {
         let mut client = TcpStream::connect(node.http().addr).expect("a connection");
@@ -31,7 +31,7 @@ fn unread(node: &Node, target: &str, count: usize) -> Vec<TcpStream> {
     (0..count).map(ask).collect()
 }
 
-/// How many of them an answer has begun for, as soon as that is `least`.
+/// Waits until at least `min` clients have begun to receive a response, and returns their number.
 #[track_caller]
 fn answered(clients: &[TcpStream], least: usize) -> usize {
     eventually(Duration::from_secs(60), || {
@@ -61,7 +61,7 @@ fn a_long_text_is_the_same_in_every_answer_that_has_it() {
 
 #[test]
 fn readers_of_a_long_text_share_one_copy_of_it() {
-    // More than the cache takes.
+    // Too large for the cache.
     let (node, text) = (Node::start(), "x".repeat(5 * MIB));
     publish(&node, "long", &text, "");
     let clients: Vec<_> = (0..20).map(|_| Grpc::connect(node.grpc()).set_up(SETUP)).collect();
@@ -77,7 +77,7 @@ fn readers_of_a_long_text_share_one_copy_of_it() {
             }
         });
     });
-    // A copy for each reader of one kind is 100 MiB.
+    // One copy per reader of a single API would be 100 MiB.
     assert!(grown < 70 << 20, "{} MiB more", grown >> 20);
 }
 
@@ -90,7 +90,7 @@ fn few_texts_of_the_past_are_sent_at_a_time() {
     let record = format!("/nacos/v1/cs/history?dataId=long&group=G&nid={number}");
     let waiting = unread(&node, &record, 10);
     answered(&waiting, 4);
-    // As much work as all of them are.
+    // Do as much work as all pending requests would take.
     for _ in &waiting {
         assert!(get(&node, &format!("{V1}?dataId=long&group=G")).body == text, "clients need no turn");
     }
@@ -113,7 +113,7 @@ fn few_long_lists_are_sent_at_a_time_and_hold_up_no_short_one() {
         answered(&waiting, 4);
         assert_eq!((whole("long-0"), answered(&waiting, 4)), (vec![true], 4));
     });
-    // All of them are 320 MiB.
+    // Buffering all responses would take 320 MiB.
     assert!(grown < 100 << 20, "{} MiB more", grown >> 20);
     assert_eq!(whole("long-*"), [true; 8], "whoever goes gives his turn back");
 }

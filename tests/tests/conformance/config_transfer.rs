@@ -1,4 +1,4 @@
-//! Configurations that go from one place to another.
+//! Export, import and cloning of configurations.
 
 use crate::common::node;
 use muster_tests::{Reply, Request, encode, name};

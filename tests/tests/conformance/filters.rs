@@ -1,4 +1,4 @@
-//! Push filters that are bound and freed by commands while the node runs.
+//! Binding and unbinding push filters at runtime.
 
 use crate::common::{LASTING, SOON, done, plugin, register, secs};
 use muster_test_guests::component;
@@ -7,14 +7,14 @@ use muster_tests::wait::hold;
 use muster_tests::{Config, Node, Request, eventually};
 use tempfile::TempDir;
 
-/// How many instances a reader gets.
+/// Returns the number of instances that a client receives.
 fn listed(node: &Node, service: &str) -> usize {
     let list =
         node.get(format!("/nacos/v1/ns/instance/list?serviceName={service}&clientIP=127.0.0.1")).json();
     list["hosts"].as_array().map_or(0, Vec::len)
 }
 
-/// A 1.x client that is pushed the lists of a service.
+/// Subscribes a 1.x client to UDP pushes of a service.
 fn subscribe(node: &Node, service: &str) -> Subscriber {
     let subscriber = Subscriber::new();
     ask(node, service, &subscriber);
@@ -27,7 +27,7 @@ fn ask(node: &Node, service: &str, subscriber: &Subscriber) {
     node.send(&request.agent("Nacos-Java-Client:v1.4.3")).json();
 }
 
-/// A folder of plugins with this guest as the filter `guest`.
+/// Creates a plugin directory with this component as the filter `guest`.
 fn plugins(guest: &str) -> TempDir {
     let folder = TempDir::with_prefix("muster-filters-").expect("a temporary folder");
     let manifest = "[plugin]\nname = \"guest\"\nkind = \"push-filter\"\n";
@@ -42,7 +42,7 @@ fn put(folder: &TempDir, guest: &str) {
 
 #[test]
 fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
-    // the settings of the node narrow every list to two
+    // The node's settings limit every list to two instances.
     let by_file = "[[filter]]\nplugin = \"subset\"\nsettings = { size = 2 }\n";
     let mut node = Node::with(Config::new().more(by_file));
     let register = |node: &Node, service: &str| {
@@ -61,7 +61,7 @@ fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
     let said =
         done(&node, &["bind", "subset", "--service", "bound", "--settings", size, "--on-fault", "last"]);
     assert!(
-        said.contains("service bound; {\"size\":\"1\"}; on a fault last; 200 ms; on all members"),
+        said.contains("service bound; {\"size\":\"1\"}; on-fault last; 200 ms; on all members"),
         "{said}"
     );
     assert!(said.contains("every service; {\"size\":\"2\"}"), "{said}");
@@ -69,10 +69,10 @@ fn lists_are_narrowed_by_a_command_and_pushed_again_and_so_after_a_restart() {
     assert_eq!((listed(&node, "bound"), listed(&node, "other")), (1, 2), "the narrowest counts");
 
     for (words, why) in [
-        (&["bind", "subsett", "--service", "bound"][..], "no push filter is called so; there are:"),
+        (&["bind", "subsett", "--service", "bound"][..], "unknown push filter; available:"),
         (&["bind", "subset", "--settings", r#"{"size":0}"#], "size"),
         (&["bind", "subset", "--timeout", "9s"], "must be from 1 ms to 5 s"),
-        (&["unbind", "subset"], "is not bound to exactly that"),
+        (&["unbind", "subset"], "has no cluster-wide binding"),
     ] {
         let (good, said) = plugin(&node, words);
         assert!(!good && said.contains(why), "{words:?}: {said}");
@@ -95,11 +95,11 @@ fn lists_are_pushed_again_when_their_filter_is_called_again() {
     }
     let subscriber = subscribe(&node, "called");
     let bind = ["bind", "subset", "--service", "called", "--settings", r#"{"size":1}"#];
-    // a busy machine is no fault of the filter
+    // A long timeout, so that a busy machine does not cause a filter fault.
     done(&node, &[&bind[..], &["--on-fault", "none", "--timeout", "5s"]].concat());
     subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
     done(&node, &["quarantine", "subset"]);
-    // a list about which the filter has not said anything yet
+    // A list for which the filter has no result yet.
     register(&node, "called", "10.0.0.3", LASTING);
     subscriber.wait_for(SOON, |packet| packet.hosts().is_empty());
     done(&node, &["quarantine", "subset", "--release"]);
@@ -117,11 +117,11 @@ fn lists_are_pushed_again_when_their_filter_has_another_version() {
     register(&node, "versions", "10.0.0.2", LASTING);
     assert_eq!(listed(&node, "versions"), 1);
     let subscriber = subscribe(&node, "versions");
-    // what was due for the instances themselves
+    // Drain the pushes caused by the registrations.
     subscriber.drain(secs(1.0));
-    // without settings it leaves every list as it is
+    // Without settings this version leaves every list unchanged.
     put(&folder, "wrong_indices");
-    // who does not ask again is forgotten after 30 s (N201), and compiling may take longer
+    // Subscriptions expire after 30 s unless renewed (N201), and compilation may take longer.
     eventually(secs(90.0), || {
         ask(&node, "versions", &subscriber);
         let pushed = subscriber.receive(SOON).map(|packet| packet.hosts().len());
@@ -130,17 +130,17 @@ fn lists_are_pushed_again_when_their_filter_has_another_version() {
     done(&node, &["rollback", "guest"]);
     subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
 
-    // one that would leave an empty list does not come so far
+    // A version that would return an empty list is never activated.
     put(&folder, "chooses_nobody");
     eventually(secs(90.0), || {
         let all = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
-        hold(all.to_string().contains("it leaves none of the 2 instances"), || all.to_string())
+        hold(all.to_string().contains("it selects none of the 2 instances"), || all.to_string())
     });
     assert_eq!(listed(&node, "versions"), 1);
 }
 
-/// One client makes the filter fail until it is in quarantine. What another one is sent meanwhile is mended without a change
-/// of the service.
+/// One client makes the filter fail until it is quarantined. The list sent to another client in the meantime
+/// is corrected without any change to the service.
 #[test]
 fn lists_are_pushed_again_when_their_filter_recovers_by_itself() {
     let folder = plugins("wrong_indices");
@@ -159,7 +159,7 @@ fn lists_are_pushed_again_when_their_filter_recovers_by_itself() {
     let subscriber = subscribe(&node, "recovers");
     register(&node, "recovers", "10.0.0.3", LASTING);
     subscriber.wait_for(SOON, |packet| packet.hosts().is_empty());
-    // the quarantine lasts for 30 s, and who does not ask again is forgotten (N201)
+    // The quarantine lasts 30 s, and subscriptions expire unless renewed (N201).
     eventually(secs(60.0), || {
         ask(&node, "recovers", &subscriber);
         let pushed = subscriber.receive(SOON).map(|packet| packet.hosts().len());
@@ -180,15 +180,15 @@ fn subscribers_are_labelled_by_a_command_and_pushed_their_lists_again() {
     }
     let subscriber = subscribe(&node, "labelled");
     subscriber.wait_for(SOON, |packet| packet.hosts().len() == 2);
-    // narrower than what the settings say
+    // More specific than the network in the settings.
     let said = done(&node, &["label", "127.0.0.1/32", "zone=a"]);
     assert!(said.contains("127.0.0.1/32         zone=a; on all members"), "{said}");
-    assert!(said.contains("127.0.0.0/8          zone=b; by the file of this node"), "{said}");
+    assert!(said.contains("127.0.0.0/8          zone=b; from this node's settings"), "{said}");
     subscriber.wait_for(SOON, |packet| packet.hosts().len() == 1);
     for (words, why) in [
         (&["label", "127.0.0.1/33", "zone=a"][..], "network: must be one such as 10.1.0.0/16"),
         (&["label", "127.0.0.1/32", "zone"], "NAME=VALUE"),
-        (&["unlabel", "127.0.0.0/8"], "has no labels by a command"),
+        (&["unlabel", "127.0.0.0/8"], "has no cluster-wide labels"),
     ] {
         let (good, said) = plugin(&node, words);
         assert!(!good && said.contains(why), "{words:?}: {said}");

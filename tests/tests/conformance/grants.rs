@@ -1,4 +1,4 @@
-//! What a health check may have and reach beyond its targets: granted and taken back by commands while the node runs.
+//! Granting and revoking a health check's secrets and extra hosts at runtime.
 
 use crate::common::{done, plugin, secs};
 use muster_test_guests::component;
@@ -12,10 +12,10 @@ use tempfile::TempDir;
 const MANIFEST: &str = "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[grants]\ndial = true\n\
     fetch = [\"url\"]\nhosts = [\"127.0.0.0/8:*\"]\n";
 const SECRET: &str = "Marked-Secret-of-the-check";
-/// From a command to what follows, on a machine that does much else.
+/// Timeout for a command to take effect on a busy machine.
 const DONE: Duration = Duration::from_secs(60);
 
-/// One verdict turns an instance, so that a single wrong one is seen.
+/// One verdict causes a health transition, so a single wrong verdict is visible.
 fn config(folder: &TempDir) -> Config {
     std::fs::write(folder.path().join("guest.wasm"), component("reaches_beyond")).expect("written");
     std::fs::write(folder.path().join("guest.toml"), MANIFEST).expect("written");
@@ -39,7 +39,7 @@ fn grants(node: &Node, name: &str) -> Value {
     node.get(format!("/nacos/v3/admin/muster/plugins/grants?name={name}")).data()[0].clone()
 }
 
-/// Stores the checker of a service; answers the status and what was said.
+/// Stores the checker of a service. Returns the response status and body.
 fn store(node: &Node, service: &str, checker: &Value) -> (u16, String) {
     node.post(format!("/nacos/v1/ns/service?serviceName={service}"));
     let query = format!("serviceName={service}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
@@ -67,7 +67,8 @@ fn explains(node: &Node, service: &str, port: u16, text: &str) {
     });
 }
 
-/// A check asks a place beyond its target: refused, granted, taken back, granted again, and after a restart.
+/// A check contacts a host other than its target: denied, granted, revoked, granted again, and after a
+/// restart.
 #[test]
 fn a_place_is_granted_and_taken_back_without_a_restart() {
     let folder = TempDir::with_prefix("muster-grants-").expect("a temporary folder");
@@ -81,10 +82,10 @@ fn a_place_is_granted_and_taken_back_without_a_restart() {
     assert!(!healthy(&node, "asks-beyond") && beyond.asked().is_empty());
 
     let said = done(&node, &["grant", "guest", "--hosts", &place]);
-    assert!(said.contains(&format!("in force        hosts {place}; secrets -")), "{said}");
+    assert!(said.contains(&format!("effective       hosts {place}; secrets -")), "{said}");
     eventually(DONE, || hold(healthy(&node, "asks-beyond"), || "it is not found healthy".into()));
 
-    // the guest gives up when it is refused, which says nothing of the target
+    // When denied, the guest returns an inconclusive verdict, which leaves health unchanged.
     done(&node, &["revoke", "guest", "--hosts", &place]);
     explains(&node, "asks-beyond", target.port, "[plugins.grants.guest]");
     let asked = beyond.asked().len();
@@ -104,7 +105,7 @@ fn a_place_is_granted_and_taken_back_without_a_restart() {
     assert_eq!((&seen["byCluster"]["hosts"], &seen["inForce"]["hosts"]), (&json!([]), &json!([])), "{seen}");
 }
 
-/// The settings of a service refer to a secret: refused when they are stored, granted, taken back.
+/// A service's checker refers to a secret: rejected when stored, then granted, then revoked.
 #[test]
 fn a_secret_that_is_not_granted_is_refused_when_the_checker_is_stored() {
     let folder = TempDir::with_prefix("muster-grants-").expect("a temporary folder");
@@ -143,8 +144,8 @@ fn a_secret_that_is_not_granted_is_refused_when_the_checker_is_stored() {
     assert_eq!(sent.map(String::as_str), Some(format!("Bearer {SECRET}").as_str()));
 
     let said = done(&node, &["revoke", "HTTP", "--all"]);
-    assert!(said.contains("in force        hosts -; secrets by-file"), "{said}");
-    explains(&node, "with-secret", target.port, "HTTP may not have the secret");
+    assert!(said.contains("effective       hosts -; secrets by-file"), "{said}");
+    explains(&node, "with-secret", target.port, "HTTP is not granted the secret");
     let asked = target.asked().len();
     target.answer(500);
     never(secs(2.0), || hold(healthy(&node, "with-secret"), || "it turned".into()));

@@ -1,5 +1,5 @@
-//! What is no proper HTTP/2 on the port for gRPC, written frame by frame: the node ends such a transport or such a
-//! stream, serves everybody else, and its memory stays where it was. Source of what is expected: RFC 9113.
+//! Invalid HTTP/2 on the gRPC port, written frame by frame. The node closes the connection or stream, keeps
+//! serving other clients, and its memory stays bounded. Source: RFC 9113.
 
 use muster_tests::grpc::Payload;
 use muster_tests::wait::{Clock, eventually, hold};
@@ -9,10 +9,9 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// How long the node may take to end a transport on a busy machine.
+/// Timeout for the node to close a connection on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Memory that all that is sent here may make the node hold beyond what it had, in bytes. What is announced is many
-/// times as much.
+/// Maximum growth of the node's memory in a test, in bytes. The declared lengths are many times larger.
 const ROOM: u64 = 96 << 20;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -30,12 +29,12 @@ const END_HEADERS: u8 = 4;
 const REQUEST: &[u8] =
     b"\x83\x86\x04\x10/Request/request\x01\x09127.0.0.1\x0f\x10\x10application/grpc\0\x02te\x08trailers";
 
-/// A frame whose length is what it has.
+/// Builds a frame with the correct length.
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     announced(kind, flags, stream, payload.len(), payload)
 }
 
-/// A frame that says it is of some length.
+/// Builds a frame that declares the given length.
 fn announced(kind: u8, flags: u8, stream: u32, length: usize, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(length).expect("a frame is shorter").to_be_bytes();
     let mut frame = vec![length[1], length[2], length[3], kind, flags];
@@ -48,7 +47,7 @@ fn node() -> Node {
     Node::with(Config::new().set("grpc", "max-connections-per-client", "2000"))
 }
 
-/// A transport; what the node sends is read only when it is asked for.
+/// A raw TCP connection that is read only on demand.
 struct Raw(TcpStream);
 
 impl Raw {
@@ -59,19 +58,19 @@ impl Raw {
         Self(stream)
     }
 
-    /// A transport that has begun properly.
+    /// Opens a connection and sends a valid preface.
     fn begun(node: &Node) -> Self {
         let mut raw = Self::open(node);
         assert!(raw.send(PREFACE));
         raw
     }
 
-    /// Whether all of it could be sent: not to a node that has closed, or takes nothing at the moment.
+    /// Returns whether all bytes were sent. Fails if the node has closed the connection or stopped reading.
     fn send(&mut self, bytes: &[u8]) -> bool {
         self.0.write_all(bytes).is_ok()
     }
 
-    /// Reads frames until one satisfies, or the node closes (which is `None`).
+    /// Reads frames until one matches. Returns `None` if the node closes the connection first.
     fn until(&mut self, wanted: impl Fn(u8, u8, u32) -> bool) -> Option<(u8, Vec<u8>)> {
         let (clock, mut received) = (Clock::start(), Vec::new());
         let mut piece = [0; 4_096];
@@ -97,7 +96,7 @@ impl Raw {
         unreachable!("the node neither answered nor closed in {DEADLINE:?}")
     }
 
-    /// The node ends the transport; answers the code of its GOAWAY, if it sent one.
+    /// Waits for the node to close the connection. Returns its GOAWAY error code, if any.
     fn ended(&mut self) -> Option<u32> {
         let (_, payload) = self.until(|kind, _, _| kind == GOAWAY)?;
         assert!(self.until(|_, _, _| false).is_none(), "closed after it");
@@ -105,10 +104,10 @@ impl Raw {
     }
 }
 
-/// The front end answers, on a transport of its own.
+/// Asserts that the node responds on a new connection.
 fn serves(node: &Node) {
     let mut raw = Raw::begun(node);
-    // ServerCheckRequest, the worked example of the specification
+    // `ServerCheckRequest`, the example in the specification.
     let message = b"\0\0\0\0\x3c\x12\x14\x1a\x12ServerCheckRequest\x1a\x24\x12\x22{\"headers\":{},\"module\":\"internal\"}";
     assert!(raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST)));
     assert!(raw.send(&frame(DATA, END_STREAM, 1, message)));
@@ -117,7 +116,7 @@ fn serves(node: &Node) {
     assert!(text.contains("ServerCheckResponse") && text.contains("\"success\":true"), "{text}");
 }
 
-/// Memory has come back to near `before`, or never left it.
+/// Waits until the node's memory is close to `before`.
 fn bounded(node: &Node, before: u64) {
     eventually(DEADLINE, || {
         let now = node.resident();
@@ -171,7 +170,7 @@ fn headers_without_end_are_cut_off() {
     let before = node.resident();
     let mut raw = Raw::begun(&node);
     raw.send(&frame(HEADERS, 0, 1, REQUEST));
-    // a header that the table does not keep, again and again
+    // Repeat a header that is not added to the HPACK table.
     let more = frame(CONTINUATION, 0, 1, &[&b"\0\x01a\x7f\x01"[..], &[b'v'; 128]].concat());
     let sent = (0..200_000).take_while(|_| raw.send(&more)).count();
     assert!(sent < 200_000, "{} MiB of headers were taken", (sent * more.len()) >> 20);
@@ -188,20 +187,20 @@ fn announced_bodies_take_no_memory() {
         .map(|_| {
             let mut raw = Raw::begun(&node);
             raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST));
-            // a message of 9 MiB, of which no more than this comes
+            // Declare a 9 MiB message and send only its beginning.
             raw.send(&frame(DATA, 0, 1, &[&[0, 0, 0x90, 0, 0][..], &[b'x'; 1_000]].concat()));
             raw
         })
         .collect();
     serves(&node);
     bounded(&node, before);
-    // More than the limit is refused as soon as it is announced, with nothing of it there.
+    // A length above the limit is rejected before any of the message arrives.
     let mut raw = Raw::begun(&node);
     raw.send(&frame(HEADERS, END_HEADERS, 1, REQUEST));
     raw.send(&frame(DATA, 0, 1, &[0, 0xff, 0xff, 0xff, 0xff]));
     let refused = raw.until(|kind, flags, stream| kind == HEADERS && flags & END_STREAM != 0 && stream == 1);
     assert!(refused.is_some(), "a status without a message");
-    // The others still have their connections.
+    // The other connections are still open.
     let answered = all.iter_mut().filter_map(|raw| {
         raw.send(&frame(PING, 0, 0, b"whatever"));
         raw.until(|kind, flags, _| kind == PING && flags == 1)
@@ -250,7 +249,7 @@ fn pings_whose_answers_nobody_reads_do_not_pile_up() {
     let before = node.resident();
     let mut raw = Raw::begun(&node);
     let pings = frame(PING, 0, 0, b"whatever").repeat(1_000);
-    // 64 MiB of answers, if the node kept them
+    // The acknowledgements would take 64 MiB if the node buffered them.
     let sent = (0..4_000).take_while(|_| raw.send(&pings)).count();
     assert!(sent > 0);
     bounded(&node, before);

@@ -23,7 +23,7 @@ fn watch(client: &Grpc, pattern: &str, received: &[&str], initializing: bool) {
     assert_eq!(answer.text, r#"{"resultCode":200,"errorCode":0,"success":true}"#);
 }
 
-/// Registers services of these names in a group, each over the same connection.
+/// Registers the named services in a group, all over one connection.
 fn publish(client: &Grpc, group: &str, names: impl IntoIterator<Item = String>) {
     for name in names {
         let register = instance_body("registerInstance", &name, &addr(), "");
@@ -70,7 +70,7 @@ fn n269_n270_n271_n272_n282_matches_come_in_batches_of_ten_and_then_the_finish()
         .collect();
     assert_eq!(keys, (0..23).map(|at| format!("public@@{group}@@orders-{at}")).collect());
     assert!(contexts.iter().flatten().all(|one| one["changedType"] == "ADD_SERVICE"));
-    // no finish before the last one is acknowledged
+    // The finish message waits until the last batch is acknowledged.
     never(secs(1.5), || {
         hold(of_type(&watcher, "FINISH_FUZZY_WATCH_INIT_NOTIFY").is_empty(), || "finished".into())
     });
@@ -91,7 +91,7 @@ fn n269_n270_n271_n272_n282_matches_come_in_batches_of_ten_and_then_the_finish()
 
 #[test]
 fn n273_n274_n275_only_the_difference_is_sent() {
-    // after a start, deletions would be held
+    // Disable the restart hold, which would delay deletions.
     let node = Node::with(Config::new().text("naming", "restart-hold", "0s"));
     let connect = || Grpc::connect(node.grpc()).set_up(SETUP);
     let (provider, group) = (connect(), name("G"));
@@ -109,7 +109,7 @@ fn n273_n274_n275_only_the_difference_is_sent() {
     let sync = gone.wait_for(secs(10.0), |message| message.kind == SYNC);
     assert_eq!(sync.json["syncType"], "FUZZY_WATCH_DIFF_SYNC_NOTIFY");
     assert_eq!(sync.json["contexts"], json!([{"serviceKey": was, "changedType": "DELETE_SERVICE"}]));
-    // nacos-client 3.2.1 looks for no deletion in a difference: it is told once more
+    // nacos-client 3.2.1 ignores deletions in a diff, so they are also sent as change notifications.
     let change = gone.wait_for(SOON, |message| message.kind == CHANGE);
     assert_eq!(
         (&change.json["serviceKey"], &change.json["changedType"]),
@@ -225,7 +225,7 @@ fn n280_n281_patterns_and_their_matches_are_limited() {
     let answer = other.ask("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
     answer.fails("NamingFuzzyWatchResponse", 500, 50_310);
     watch(&other, "public>>*>>p1*", &[], true);
-    // room again when nobody watches the others any more
+    // Capacity is freed when the other patterns lose their last watcher.
     drop(watcher);
     eventually(secs(10.0), || {
         let answer = other.ask("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));

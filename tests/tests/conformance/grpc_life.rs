@@ -1,4 +1,4 @@
-//! J: the life of connections, their limits, and what slow or broken clients cost.
+//! J: connection lifecycle and limits, and the cost of slow or broken clients.
 
 use crate::common::{
     SOON, client, grpc_register, grpc_subscribe, instance_body, listed, node, secs, service_body,
@@ -27,7 +27,7 @@ fn n222_n223_silence_is_asked_about_after_20_s_and_whoever_does_not_answer_is_cl
     eventually(secs(15.0), || hold(silent.is_closed(), || "still open".into()));
     assert_timer(clock.elapsed(), 25.0..=28.0);
     eventually(SOON, || hold(listed(node(), &s).is_empty(), || "instances stay".into()));
-    // whoever answers is asked again after the next silence, and stays
+    // A responsive client stays connected and is probed again after the next idle period.
     eventually(secs(45.0), || {
         hold(answering.received_of(DETECTION).len() >= 2, || format!("{:?}", answering.received()))
     });
@@ -67,7 +67,7 @@ fn more_connections_than_the_limits_allow_are_closed_at_once() {
         assert!(node.metric("muster_grpc_connections_refused_total") >= 1.0);
         one.ask("HealthCheckRequest", "{}").ok("HealthCheckResponse");
         drop(one);
-        // there is room again
+        // A connection slot is free again.
         eventually(secs(10.0), || {
             let next = Grpc::try_connect(node.grpc()).map_err(|error| error.to_string())?;
             next.try_ask("ServerCheckRequest", "{}").map(drop).map_err(|refused| format!("{refused:?}"))
@@ -149,7 +149,7 @@ fn a_subscriber_that_does_not_read_costs_no_memory_per_change_and_hears_the_newe
     let before = node.resident();
     let newest = round(200);
     let grown = node.resident().saturating_sub(before);
-    // Every change is a list of more than 40 KB: kept for each of 20 subscribers, 200 of them are 160 MB.
+    // Each change is a list of over 40 KB: queueing 200 for each of 20 subscribers would take 160 MB.
     assert!(grown < 32 << 20, "{} KiB more", grown >> 10);
     let (client, unread) = slow.into_iter().next().expect("there are 20");
     client.read(unread);
@@ -175,7 +175,7 @@ fn many_broken_requests_leave_the_memory_of_the_node_as_it_was() {
                 let answer = client.ask(kind, body);
                 assert_eq!(answer.kind, "ErrorResponse", "{at} {kind} {body}");
             }
-            // what is refused at the end of its body was held until there
+            // A body that is invalid only at its end is buffered in full.
             let long = format!(r#"{{"serviceName":"{}""#, "y".repeat(1 << 20));
             assert_eq!(client.ask(kind, &long).kind, "ErrorResponse");
         }

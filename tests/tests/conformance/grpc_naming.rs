@@ -1,4 +1,4 @@
-//! K: naming over gRPC, and what earlier areas say of gRPC.
+//! K: naming over gRPC, and the gRPC statements of earlier areas.
 
 use crate::common::{
     LASTING, SOON, client, grpc_list, grpc_register, grpc_subscribe, host, instance_body, list, listed, node,
@@ -9,7 +9,7 @@ use muster_tests::wait::hold;
 use muster_tests::{Clock, Grpc, addr, eventually, name};
 use serde_json::json;
 
-/// A batch of `ip:port`s, each in its own instance; `extra` continues each.
+/// Builds a batch with one instance per `ip:port`. `extra` is appended to each instance's fields.
 fn batch(service: &str, hosts: &[(&str, u16)], extra: &str) -> String {
     let one = |(ip, port): &(&str, u16)| {
         format!(
@@ -147,7 +147,7 @@ fn n017_n022_n024_a_list_is_complete_bears_the_bare_name_and_holds_no_null() {
     let subscribe = service_body(&s, r#","subscribe":true,"clusters":"DEFAULT""#);
     let subscribe = client.ask("SubscribeServiceRequest", &subscribe);
     let push = client.wait_for(SOON, |message| message.kind == "NotifySubscriberRequest");
-    // every message of every test is searched for nulls as it is read
+    // The test client checks every received message for nulls.
     for message in [query, subscribe, push] {
         let info = &message.json["serviceInfo"];
         assert_eq!((&info["name"], &info["groupName"]), (&json!(s), &json!("DEFAULT_GROUP")), "{message:?}");
@@ -205,7 +205,7 @@ fn n050_a_parameter_that_breaks_a_rule_is_answered_in_the_requests_own_form() {
 #[test]
 fn what_sdks_leave_out_or_write_as_null_or_text_is_read() {
     let (client, s, ip) = (client(), name("orders"), addr());
-    // a grouped name, nothing else; numbers as text
+    // Only a grouped name, and numbers as strings.
     let body = format!(
         r#"{{"requestId":null,"namespace":null,"groupName":"","serviceName":"G@@{s}","type":"registerInstance","instance":{{"instanceId":null,"ip":"{ip}","port":"8080","weight":null,"healthy":null,"enabled":null,"ephemeral":null,"clusterName":null,"metadata":null}}}}"#
     );
@@ -242,7 +242,7 @@ fn n103_an_instance_needs_no_beats_while_its_connection_lives() {
 fn n126_n268_one_host_of_two_clients_appears_once_and_redo_leaves_one_copy() {
     let (former, s, ip) = (client(), name("orders"), addr());
     grpc_register(&former, &s, &ip);
-    // the same application over its next connection, before the former one has ended
+    // The same application reconnects before its old connection has closed.
     let next = client();
     grpc_register(&next, &s, &ip);
     grpc_subscribe(&next, &s);
@@ -255,7 +255,7 @@ fn n126_n268_one_host_of_two_clients_appears_once_and_redo_leaves_one_copy() {
         hold(publishers.as_array().map(Vec::len) == Some(1), || publishers.to_string())
     });
     assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
-    // and once more, over HTTP
+    // Register it once more over HTTP.
     register(node(), &s, &ip, LASTING);
     assert_eq!(listed(node(), &s), shown(&ip, &[8080]));
 }

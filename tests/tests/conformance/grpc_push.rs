@@ -17,7 +17,7 @@ fn subscribe(client: &Grpc, service: &str, wanted: bool, clusters: &str) -> Valu
     client.ask("SubscribeServiceRequest", &body).ok("SubscribeServiceResponse").clone()
 }
 
-/// The weights in the first host of all pushes so far.
+/// Returns the weight of the first host in each push so far.
 fn weights(client: &Grpc) -> Vec<f64> {
     let pushes = client.received_of(PUSH);
     pushes.iter().filter_map(|push| push.json["serviceInfo"]["hosts"][0]["weight"].as_f64()).collect()
@@ -92,7 +92,7 @@ fn n253_changes_of_a_persistent_service_are_pushed() {
 
 #[test]
 fn n254_n259_n260_a_client_is_told_of_its_own_instance_at_once_and_what_follows_makes_one_push() {
-    // In Nacos all changes wait, also one that comes alone.
+    // Nacos delays every change, even an isolated one.
     let node = Node::with(Config::new().text("naming", "push-delay", "10s"));
     let (client, s, ip) = (Grpc::connect(node.grpc()).set_up(SETUP), name("orders"), addr());
     grpc_register(&client, &s, &ip);
@@ -146,12 +146,12 @@ fn n262_n263_n264_an_unanswered_push_is_made_again_to_that_client_alone() {
         deaf.received_of(PUSH).iter().map(|push| push.json["requestId"].to_string()).collect();
     assert_eq!(ids.len(), deaf.received_of(PUSH).len());
     assert_eq!(well.received_of(PUSH).len(), 1);
-    // nor does it delay others
+    // The retries do not delay other clients.
     let clock = Clock::start();
     weigh(&provider, &s, &ip, 5);
     eventually(SOON, || hold(weights(&well).contains(&5.0), || format!("{:?}", weights(&well))));
     assert!(clock.elapsed() < secs(5.0), "waited for the other push to time out: {:?}", clock.elapsed());
-    // an answer that says no counts as none
+    // An error response counts as no acknowledgement.
     deaf.forget();
     let push = deaf.wait_for(secs(15.0), |message| message.kind == PUSH);
     let id = push.json["requestId"].as_str().unwrap_or_default();

@@ -1,5 +1,7 @@
-//! What readers and subscribers see of a restart of the node: the lists that were there before, until providers are
-//! back or had the time to be. Where those lists are lost: no push, until there is something to tell.
+//! Node restarts as seen by clients and subscribers.
+//!
+//! The last-known lists are served until providers reconnect or the restart hold ends. If those lists are
+//! lost, empty lists are not pushed during the hold.
 
 use crate::common::{
     LASTING, SOON, beat, grpc_list, grpc_register, grpc_subscribe, instance_body, listed, register, secs,
@@ -13,12 +15,12 @@ fn connect(node: &Node) -> Grpc {
     Grpc::connect(node.grpc()).set_up(SETUP)
 }
 
-/// Where the node keeps its lists for the next start.
+/// Returns the file in which the node stores its last-known lists.
 fn kept(node: &Node) -> PathBuf {
     node.data().join("remembered.jsonl")
 }
 
-/// Waits until all of these are on the disk, so that `kill -9` cannot lose them.
+/// Waits until all given strings are on disk, so that `kill -9` cannot lose them.
 #[track_caller]
 fn wait_kept(node: &Node, wanted: &[&str]) {
     eventually(secs(20.0), || {
@@ -60,7 +62,7 @@ fn a_subscriber_that_is_back_before_its_providers_gets_the_list_of_before() {
     assert!(node.metric("muster_grpc_pushes_acknowledged_total") >= 1.0);
     assert!(node.metric("muster_grpc_push_latency_ms_bucket{le=\"+Inf\"}") >= 1.0);
     assert!(node.metric("muster_grpc_push_latency_ms_sum") >= 400.0);
-    // it is a registered instance now: it goes with its connection
+    // The instance is registered again, so it is removed with its connection.
     drop(provider);
     watcher.wait_push(SOON, &s, &[]);
 }
@@ -92,7 +94,7 @@ fn after_a_kill_nobody_sees_a_gap_and_who_does_not_come_back_goes_with_the_hold(
         assert_eq!(&grpc_subscribe(&watcher, service), before);
     }
     assert_eq!(remembered(&node), 4);
-    // one that was registered over gRPC is back, and the one over HTTP, whose beat is not known to begin with
+    // One gRPC provider returns, and so does the HTTP one, whose first heartbeat is rejected as unknown.
     let provider = connect(&node);
     grpc_register(&provider, &over_grpc, &one);
     assert_eq!(beat(&node, &over_http, &three)["code"], 20404);
@@ -159,7 +161,7 @@ fn where_the_lists_of_before_are_damaged_the_node_starts_and_empty_lists_are_not
     node.kill();
     std::fs::write(kept(&node), [0xff; 10_000]).expect("written");
     node.start_again();
-    assert!(node.log().contains("the lists last known cannot be read"), "{}", node.log());
+    assert!(node.log().contains("cannot read last-known instances"), "{}", node.log());
     let watcher = connect(&node);
     assert!(grpc_subscribe(&watcher, &s).is_empty());
     never(secs(3.0), || hold(watcher.received().is_empty(), || format!("{:?}", watcher.received())));
@@ -185,10 +187,10 @@ fn who_waits_for_providers_that_never_were_is_told_when_the_hold_is_over() {
     watcher.wait_for(SOON, |message| message.hosts().len() == 1);
     watcher.wait_push(secs(20.0), &s, &[]);
     assert!(node.metric("muster_held_services") < 0.1);
-    // what becomes empty under the eyes of the node is told at once, as ever
+    // A service that becomes empty while the node is running is pushed immediately, as usual.
     drop(provider);
     watcher.wait_push(SOON, &t, &[]);
-    // and so is a first subscription, now that the hold is over
+    // So is a first subscription, now that the hold has ended.
     let late = name("late");
     assert!(grpc_subscribe(&watcher, &late).is_empty());
     watcher.wait_push(SOON, &late, &[]);
@@ -204,7 +206,7 @@ fn redo_after_a_restart_leaves_the_same_registry() {
             .map(|(s, ip)| {
                 let client = connect(node);
                 grpc_register(&client, s, ip);
-                // a client that repeats itself changes nothing
+                // A repeated registration changes nothing.
                 grpc_register(&client, s, ip);
                 client
             })

@@ -1,4 +1,4 @@
-//! J: TLS and mutual TLS, with certificates made here.
+//! J: TLS and mutual TLS, with generated certificates.
 
 use crate::common::{SOON, grpc_register, secs};
 use muster_tests::grpc::{SETUP, wait};
@@ -15,7 +15,7 @@ use std::process::Command;
 use std::sync::Arc;
 use tokio_rustls::TlsConnector;
 
-/// Connects over TLS and asks; a refused certificate is only noticed with the first answer.
+/// Connects over TLS and sends a request, because a rejected certificate only shows with the first response.
 fn try_tls(to: SocketAddr, config: ClientConfig) -> io::Result<Grpc> {
     let connector = TlsConnector::from(Arc::new(config));
     let client = wait(async move {
@@ -50,7 +50,7 @@ fn n232_one_port_serves_tls_and_plaintext() {
         .collect();
     protected.sort_unstable();
     assert_eq!(protected, [false, true]);
-    // a client that names no protocol, and one that wants another
+    // One client without ALPN, and one that offers another protocol.
     try_tls(node.grpc(), files.client(None, &[])).expect("without ALPN");
     try_tls(node.grpc(), files.client(None, &[b"http/1.1"])).expect_err("another protocol");
     assert!(node.metric("muster_grpc_handshakes_failed_total") >= 1.0);
@@ -62,7 +62,7 @@ fn n233_without_compatibility_plaintext_is_refused() {
     let node = Node::with(files.config(false));
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("over TLS");
     assert!(!is_open_to_plaintext(&node));
-    // nobody else's server is trusted, whatever it says
+    // A client that trusts another CA rejects the server.
     try_tls(node.grpc(), Files::new().client(None, &[b"h2"])).expect_err("an issuer that nobody trusts");
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("still over TLS");
 }
@@ -104,20 +104,20 @@ fn renewed_certificates_are_read_on_a_hangup() {
     let before = try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("over TLS").set_up(SETUP);
     let s = name("orders");
     grpc_register(&before, &s, &addr());
-    // what cannot be read changes nothing
+    // A failed reload keeps the previous certificate.
     let key = std::fs::read_to_string(files.path("server.key")).expect("a key");
     files.write("server.key", "nothing\n");
     node.signal("HUP");
     eventually(SOON, || {
         let log = node.log();
         hold(
-            log.contains("the certificates were not read again") && log.contains("holds no private key"),
+            log.contains("failed to reload certificates") && log.contains("contains no private key"),
             || log,
         )
     });
     files.write("server.key", &key);
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect("with the certificate of before");
-    // another issuer, so that a client can tell which one is served
+    // Use another issuer, so that a client can tell which certificate is served.
     for file in ["server.pem", "server.key"] {
         files.write(file, &std::fs::read_to_string(renewed.path(file)).expect("a file"));
     }
@@ -126,7 +126,7 @@ fn renewed_certificates_are_read_on_a_hangup() {
         try_tls(node.grpc(), renewed.client(None, &[b"h2"])).map(drop).map_err(|error| error.to_string())
     });
     try_tls(node.grpc(), files.client(None, &[b"h2"])).expect_err("the certificate of before");
-    // who was connected stays
+    // Existing connections stay open.
     assert_eq!(crate::common::grpc_list(&before, &s, "").len(), 1);
 }
 
@@ -162,14 +162,14 @@ fn files_that_cannot_serve_are_named_with_the_way_out() {
         (with("certificate", "missing.pem"), &["grpc.tls.certificate: cannot read", "missing.pem"][..]),
         (
             with("certificate", "empty.pem"),
-            &["grpc.tls.certificate", "empty.pem holds no certificate", "PEM"],
+            &["grpc.tls.certificate", "empty.pem contains no certificate", "PEM"],
         ),
         (with("certificate", "broken.pem"), &["grpc.tls", "broken.pem"]),
-        (with("key", "empty.pem"), &["grpc.tls.key", "holds no private key", "BEGIN PRIVATE KEY"]),
+        (with("key", "empty.pem"), &["grpc.tls.key", "contains no private key", "BEGIN PRIVATE KEY"]),
         (with("key", "locked.key"), &["grpc.tls.key", "encrypted", "openssl pkey -in"]),
         (
             with("key", "other.key"),
-            &["the key in", "other.key does not serve the certificate in", "server.pem"],
+            &["the key in", "other.key cannot be used with the certificate in", "server.pem"],
         ),
         (with("client-ca", "broken.pem"), &["grpc.tls.client-ca", "broken.pem"]),
         (files.mutual().set("grpc.tls", "plaintext", "true"), &["grpc.tls.mutual", "plaintext = false"]),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 const UNARY: &str = "/Request/request";
 const HEALTH: &str = r#"{"headers":{},"module":"internal"}"#;
 const HEALTHY: &str = r#"{"resultCode":200,"errorCode":0,"success":true}"#;
-/// As Java 3.x sends it.
+/// The setup request of the Java 3.x client.
 const JAVA_SETUP: &str = r#"{"headers":{},"clientVersion":"Nacos-Java-Client:v3.1.0","tenant":"public","labels":{"source":"sdk","module":"naming","AppName":"orders-app","tls.enable":"false"},"abilityTable":{"fuzzyWatch":true,"lock":true,"mcp":true},"module":"internal"}"#;
 
 /// `ServerCheckRequest` of the specification, byte by byte.
@@ -27,7 +27,7 @@ fn connect() -> Grpc {
     Grpc::connect(node().grpc())
 }
 
-/// What the node shows of its connections.
+/// Returns the node's connection list.
 fn connections(node: &Node) -> Value {
     node.get("/nacos/v2/core/loader/current").json()
 }
@@ -42,7 +42,7 @@ fn n203_n205_n206_n207_the_documented_bytes_are_answered_with_the_connection_id(
     let client = connect();
     let bytes = client.raw(UNARY, &SERVER_CHECK).expect("an answer");
     let payload = Payload::decode(&bytes[..]).expect("a Payload");
-    // nothing but type and body
+    // Only the type and the body are set.
     assert_eq!(bytes[..23], *b"\x12\x15\x1a\x13ServerCheckResponse");
     let body = payload.body.expect("a body");
     assert_eq!(body.type_url, "");
@@ -196,7 +196,7 @@ fn a_request_that_follows_its_setup_at_once_finds_it() {
         let (client, s) = (connect(), name("orders"));
         client.open();
         client.say("ConnectionSetupRequest", SETUP);
-        // The stream is there before the setup is read; the request waits for it.
+        // The stream exists before the setup is read; the request waits for the setup.
         eventually(SOON, || {
             let answer = client.ask("InstanceRequest", &instance_body("registerInstance", &s, &addr(), ""));
             hold(answer.kind == "InstanceResponse", || format!("{answer:?}"))
@@ -275,7 +275,7 @@ fn n230_a_client_is_asked_to_go_elsewhere() {
             "connectionId": here, "module": "internal"})
     );
     assert!(two.received().is_empty() && three.received().is_empty());
-    // O-030: v3 changes by POST, in an envelope
+    // O-030: v3 uses POST for changes and wraps the response in an envelope.
     node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=2").data();
     let reset = three.wait_for(SOON, |message| message.kind == "ConnectResetRequest");
     assert_eq!((&reset.json["serverIp"], &reset.json["serverPort"]), (&Value::Null, &Value::Null));
@@ -347,7 +347,7 @@ fn the_port_of_members_answers_checks_and_lets_nobody_in() {
     let member = Grpc::connect(port);
     assert!(!id(&member).is_empty());
     member.ask("InstanceRequest", "{}").fails("ErrorResponse", 500, 301);
-    // no handler until members can prove who they are
+    // There is no handler until members can authenticate.
     member.ask("DistroDataRequest", "{}").fails("ErrorResponse", 500, 302);
     member.open();
     member.say("ConnectionSetupRequest", &SETUP.replace(r#""source":"sdk""#, r#""source":"cluster""#));

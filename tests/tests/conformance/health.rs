@@ -11,13 +11,13 @@ use muster_tests::{Clock, Config, Node, assert_timer, encode, eventually, name, 
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The first check comes within 7 s.
+/// The first probe runs within 7 s.
 const FIRST_CHECK: Duration = Duration::from_secs(7).saturating_add(SCHEDULING_SLACK);
 
 const HTTP: &str = r#"{"type":"HTTP","path":"/health","headers":"","expectedResponseCode":200}"#;
 
-/// A persistent service whose checker is this one; the threshold that its stored metadata brings
-/// does not matter, because the tests look at the real health.
+/// Creates a persistent service with this checker. Its protection threshold does not matter, because the
+/// tests read the actual health.
 #[track_caller]
 fn service(node: &Node, checker: &str) -> String {
     let s = name("db");
@@ -40,7 +40,7 @@ fn register(node: &Node, service: &str, port: u16, healthy: bool) -> Clock {
     clock
 }
 
-/// The real health of the only instance, without protection.
+/// Returns the actual health of the only instance, ignoring protection.
 #[track_caller]
 fn healthy(node: &Node, service: &str) -> bool {
     let query = format!("serviceName={service}&clusterName=DEFAULT&pageNo=1&pageSize=9");
@@ -49,7 +49,7 @@ fn healthy(node: &Node, service: &str) -> bool {
     list["list"][0]["healthy"] == true
 }
 
-/// Waits for this health and says when it came.
+/// Waits for the given health and returns the elapsed time.
 #[track_caller]
 fn wait(node: &Node, service: &str, clock: Clock, wanted: bool, deadline: Duration) -> Duration {
     eventually(deadline, || {
@@ -65,7 +65,7 @@ fn stays(node: &Node, service: &str, wanted: bool, time: Duration) {
     });
 }
 
-/// What an entry of the record says that a field is now.
+/// Returns the new value of a field in an audit log entry.
 fn field(entry: &Value, name: &str) -> Value {
     let fields = entry["altered"][0]["fields"].as_array().expect("fields");
     fields.iter().find(|field| field["name"] == name).expect("a field of this name")["after"].clone()
@@ -101,7 +101,8 @@ fn n284_timeouts_count_to_three() {
     let hole = BlackHole::open();
     let clock = register(node(), &s, hole.port, true);
     let at = wait(node(), &s, clock, false, secs(30.0));
-    // the first check not before 2 s, then two intervals of at least 1 s, each 500 ms to its timeout
+    // The first probe runs after at least 2 s, then two intervals of at least 1 s; each probe times out after
+    // 500 ms.
     assert!(at > secs(4.4), "{at:?}");
 }
 
@@ -187,7 +188,8 @@ fn n292_a_redirect_is_a_soft_failure_and_not_followed() {
     assert!(elsewhere.asked().is_empty(), "the redirect was followed");
 }
 
-/// Nacos stores the code and ignores it; so does Muster, until the checker asks for the other rule.
+/// Nacos stores the expected code but ignores it. So does Muster, unless the checker selects the `expected`
+/// rule.
 #[test]
 fn n293_an_expected_404_is_not_healthy_unless_the_rule_says_so() {
     let nacos = service(node(), r#"{"type":"HTTP","path":"/","headers":"","expectedResponseCode":404}"#);
@@ -200,7 +202,7 @@ fn n293_an_expected_404_is_not_healthy_unless_the_rule_says_so() {
     wait(node(), &own, clock, true, secs(30.0));
 }
 
-/// `a:b|c:d` are two headers; a piece that is not exactly one pair is skipped.
+/// `a:b|c:d` is two headers; an item that is not exactly one pair is skipped.
 #[test]
 fn n030_n294_the_configured_headers_are_sent() {
     let checker = r#"{"type":"HTTP","path":"/h?deep=1","headers":"X-One:1|X-Bad|X-Worse:a:b|X-Two:2","expectedResponseCode":200}"#;
@@ -215,8 +217,8 @@ fn n030_n294_the_configured_headers_are_sent() {
     assert!(value("host").is_some(), "{asked:?}");
 }
 
-/// Named in the settings, put into a header by the host, shown by a target that repeats it: no answer of the API, no
-/// metric and no line of the log has it.
+/// The host inserts a secret from the settings into a header and the target echoes it. It must not appear in
+/// any API response, metric or log line.
 #[test]
 fn a_secret_in_a_header_is_for_the_target_alone() {
     const SECRET: &str = "Marked-Secret-of-the-check";
@@ -252,12 +254,12 @@ fn a_secret_in_a_header_is_for_the_target_alone() {
     for text in shown {
         assert!(!text.is_empty() && !text.contains(SECRET), "{text}");
     }
-    // whoever may register a service may not have every secret of the node
+    // Permission to register a service does not give access to all of the node's secrets.
     let query = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     let thief = json!({"type": "HTTP", "headers": token, "token": "secret:members"}).to_string();
     let refused = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&thief)));
     assert_eq!(refused.status, 400);
-    assert!(refused.body.contains("HTTP may not have the secret"), "{}", refused.body);
+    assert!(refused.body.contains("HTTP is not granted the secret"), "{}", refused.body);
     let wrong = json!({"type": "HTTP", "headers": token}).to_string();
     let refused = node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&wrong)));
     assert!(refused.status >= 400 && refused.body.contains("token"), "{}", refused.body);
@@ -293,8 +295,8 @@ fn n302_one_failure_is_enough_when_the_switch_says_so() {
     assert!(target.asked().len() <= 2, "{}", target.asked().len());
 }
 
-/// Looked at from the target: HTTP checks come every 0.5 to 5 s. A fast answer brings the minimum,
-/// hard failures lengthen it.
+/// Measured at the target, HTTP probes arrive every 0.5 to 5 s. Fast responses shorten the interval to the
+/// minimum; hard failures lengthen it.
 #[test]
 fn n303_intervals_stay_between_their_limits() {
     let s = service(node(), HTTP);
@@ -339,15 +341,15 @@ fn a_target_that_stops_and_comes_back_is_followed() {
     drop(again);
 }
 
-/// Thresholds and damping of one rule hold for its services alone. Nacos has no damping, so it is off unless a half-life is
-/// set.
+/// A rule's thresholds and flap damping apply only to its services. Nacos has no damping, so it is off unless
+/// a half-life is set.
 #[test]
 fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_says_so() {
     let mut config = Config::new();
     for (key, value) in [("first-delay", "100ms"), ("first-spread", "100ms"), ("max-interval", "1s")] {
         config = config.text("health", key, value);
     }
-    // the second turn within a half-life holds it, for a third of one at least
+    // A second transition within one half-life suppresses the instance for at least a third of a half-life.
     let rule = "[[health.rule]]\nservice = \"restless\"\nrise = 1\nflap-half-life = \"20s\"\nflap-suppress = 1.5\n\
                 flap-reuse = 1.2\n";
     let node = Node::with(config.more(rule));
@@ -379,7 +381,8 @@ fn an_instance_that_keeps_turning_is_held_until_it_has_been_steady_where_a_rule_
     assert_eq!(explained(damped)["damping"]["held"], false);
 }
 
-/// Its process hangs or is ill, and its connection lives on: the check beside it has consumers stop getting it.
+/// The process hangs or fails while its connection stays open; the health check removes it from consumers'
+/// lists.
 #[test]
 fn an_ephemeral_instance_is_checked_where_its_cluster_has_a_checker() {
     let (good, ill, s) = (HttpTarget::open(200), HttpTarget::open(200), name("web"));

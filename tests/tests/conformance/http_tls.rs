@@ -1,4 +1,4 @@
-//! The HTTP port over TLS, with the settings that gRPC has.
+//! TLS on the HTTP port, with the same settings as for gRPC.
 
 use muster_tests::grpc::wait;
 use muster_tests::node::binary;
@@ -25,7 +25,7 @@ fn settings(files: &Files, plaintext: bool) -> Config {
         .set("http.tls", "plaintext", &plaintext.to_string())
 }
 
-/// Whether the node answers over TLS.
+/// Returns whether the liveness endpoint responds over TLS.
 fn ask(node: &Node, config: ClientConfig) -> io::Result<bool> {
     let (connector, to) = (TlsConnector::from(Arc::new(config)), node.http().addr);
     wait(async move {
@@ -57,7 +57,7 @@ fn one_port_serves_tls_and_plaintext_until_that_is_over() {
     let (is_well, said) = command(&node, &["--ca", &files.path("ca.pem")]);
     assert!(is_well, "{said}");
     let (is_well, said) = command(&node, &[]);
-    assert!(!is_well && said.contains("--ca names who issued its certificate"), "{said}");
+    assert!(!is_well && said.contains("pass the CA certificate with --ca"), "{said}");
 
     let strict = Node::with(settings(&files, false));
     assert!(ask(&strict, files.client(None, &[b"http/1.1"])).unwrap());
@@ -100,7 +100,7 @@ fn the_http_check_asks_over_tls() {
     let authority = std::fs::read_to_string(files.path("ca.pem")).unwrap();
     for (more, outcome, code, says) in [
         (json!({"tls-ca": authority}), "passed", "", ""),
-        (json!({}), "failed", "http.tls", "belongs into the setting \"tls-ca\""),
+        (json!({}), "failed", "http.tls", "add a private CA to the setting \"tls-ca\""),
         (
             json!({"tls-ca": authority, "tls-server-name": "a.example"}),
             "failed",
@@ -111,7 +111,7 @@ fn the_http_check_asks_over_tls() {
             json!({"tls-ca": "no certificate"}),
             "inconclusive",
             "plugin.fault.bad-settings",
-            "holds no certificate",
+            "contains no certificate",
         ),
     ] {
         let mut checker = json!({"type": "HTTP", "path": LIVENESS, "tls": true});

@@ -1,4 +1,4 @@
-//! Identity, defaults and the JSON of answers.
+//! Identity, defaults and the JSON format of responses.
 
 use crate::common::{beat, host, list, listed, node, register};
 use muster_tests::wait::now_ms;
@@ -91,7 +91,7 @@ fn n012_n013_n014_n015_a_host_has_all_its_fields() {
             "serviceName": format!("DEFAULT_GROUP@@{s}"), "metadata": {},
             "instanceHeartBeatInterval": 5000, "instanceHeartBeatTimeOut": 15000,
             "ipDeleteTimeout": 30000, "instanceIdGenerator": "simple",
-            // what clients of 1.x read
+            // Fields that 1.x clients read.
             "valid": true, "marked": false,
         })
     );
@@ -163,7 +163,7 @@ fn n025_n026_unknown_and_computed_fields_are_ignored() {
     assert_eq!(host["instanceHeartBeatTimeOut"], 15000);
     assert_eq!(host["ipDeleteTimeout"], 30000);
     assert_eq!(host["instanceId"], format!("{ip}#8080#C1#DEFAULT_GROUP@@{s}"));
-    // as parameters, too
+    // They are also ignored as query parameters.
     let extra = "&instanceHeartBeatInterval=1&ipDeleteTimeout=1&nobodyKnows=1";
     register(node(), &s, &ip, extra);
     assert_eq!(beat(node(), &s, &ip)["clientBeatInterval"], 5000);
@@ -191,8 +191,8 @@ fn n027_n028_cluster_settings_default_to_tcp_on_the_instance_port() {
     );
 }
 
-/// Nacos stores an unknown type as NONE, so that a typing error silently ends health checking.
-/// Muster refuses it and says what it knows.
+/// Nacos stores an unknown type as NONE, so a typo silently disables health checks. Muster rejects it and
+/// lists the known types.
 #[test]
 fn n029_an_unknown_checker_type_is_refused_with_the_known_ones() {
     let s = name("db");

@@ -1,4 +1,4 @@
-//! How parameters arrive: kinds of bodies, charsets, and what cannot be read.
+//! Parameter parsing: body types, charsets and malformed input.
 
 use crate::common::{host, listed, node, register};
 use muster_tests::{Reply, Request, addr, encode, name};
@@ -7,7 +7,7 @@ use serde_json::json;
 const V1: &str = "/nacos/v1/ns/instance";
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// A `multipart/form-data` body as curl and Postman write it.
+/// Builds a `multipart/form-data` request as curl and Postman do.
 fn multipart(method: &str, path: &str, fields: &[(&str, &str)]) -> Request {
     let mut body = String::new();
     for (name, value) in fields {
@@ -49,7 +49,7 @@ fn a_charset_matters_only_beyond_ascii() {
         node().send(&Request::new("POST", V1).body(&kind, form)).ok();
     }
     let owner = encode("owner=\u{5f20}");
-    let text = "Param 'metadata' has characters beyond ASCII, which are read as UTF-8 only, but its charset is said to be 'GBK'";
+    let text = "Param 'metadata' has non-ASCII characters, but its declared charset is 'GBK'";
     let query = format!("serviceName={s}&ip={ip}&port=8080&metadata={owner}");
     node().post(format!("{V1}?{query}&encoding=GBK")).has(400, text);
     node().send(&Request::new("POST", V1).body(&format!("{FORM};charset=GBK"), query.clone())).has(400, text);
@@ -91,7 +91,7 @@ fn forms_may_be_saved_by_editors_of_windows() {
 #[test]
 fn a_body_that_is_no_form_is_named_when_a_parameter_is_missing() {
     let request = |path| node().send(&Request::new("POST", path).json(&json!({"serviceName": "orders"})));
-    let text = "the body is 'application/json', where parameters are not looked for";
+    let text = "the body is 'application/json', which is not searched for parameters";
     request(V1).has(400, "Param 'serviceName' is required.").has(400, text);
     let data = request("/nacos/v2/ns/instance").failure(400, 10000, "parameter missing");
     assert!(data.as_str().is_some_and(|data| data.contains(text)), "{data}");

@@ -24,7 +24,7 @@ fn n056_parameters_come_in_query_or_form_or_both() {
     node().send(&Request::new("POST", "/nacos/v1/ns/instance").form(form)).ok();
     let split = Request::new("POST", format!("/nacos/v1/ns/instance?serviceName={s}"));
     node().send(&split.form(format!("ip={c}&port=8080"))).ok();
-    // a value in the query comes first
+    // A value in the query takes precedence.
     let twice = Request::new("POST", format!("/nacos/v1/ns/instance?serviceName={s}&ip={d}"));
     node().send(&twice.form("ip=127.9.9.9&port=8080")).ok();
     let mut wanted = [a, b, c, d].map(|ip| format!("{ip}:8080=true"));
@@ -126,7 +126,7 @@ fn n068_n069_an_operators_weight_and_enabled_survive_registration() {
     register(node(), &s, &ip, "&enabled=true");
     assert!(listed(node(), &s).is_empty());
     put("&enabled=true").ok();
-    // PUT replaces the overlay as a whole: the weight is back to what PUT says by default
+    // PUT replaces the whole overlay, so the weight returns to its default.
     assert_eq!(host(node(), &s)["weight"], 1.0);
 }
 
@@ -185,7 +185,7 @@ fn n077_an_unknown_service_is_an_empty_list() {
     let list = list(node(), &s, "&clusters=A");
     assert_eq!((&list["hosts"], &list["name"]), (&json!([]), &json!(format!("DEFAULT_GROUP@@{s}"))));
     assert_eq!((&list["clusters"], &list["cacheMillis"]), (&json!("A"), &json!(10000)));
-    // asking does not create it
+    // A query does not create the service.
     node().get(format!("/nacos/v1/ns/service?serviceName={s}")).has(400, "service not found");
 }
 
@@ -229,7 +229,7 @@ fn n082_n083_n084_batch_metadata() {
     let (ea, eb) = (format!("{a}:8080:unknown:DEFAULT:ephemeral"), format!("{b}:8080:unknown:C2:ephemeral"));
     let all = batch("PUT", r#"{"k":"v"}"#, "");
     assert_eq!(crate::common::texts(&all["updated"]), [ea.clone(), eb.clone()]);
-    // N083: what does not exist is skipped
+    // N083: unknown instances are skipped
     let some = json!([
         {"ip": b, "port": 8080, "ephemeral": true, "clusterName": "C2"},
         {"ip": "127.9.9.9", "port": 1, "ephemeral": true, "clusterName": "DEFAULT"},
@@ -258,7 +258,7 @@ fn n085_statuses() {
     assert_eq!(reply.json(), json!({"ips": [format!("{ip}:8080_true")]}));
 }
 
-/// With Nacos's own 60 seconds; a second instance keeps the service from being empty.
+/// Uses Nacos's default of 60 s. A second instance keeps the service from becoming empty.
 #[test]
 fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
     let s = name("orders");
@@ -281,11 +281,11 @@ fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
     assert_eq!(weight(&quick), 5.0);
     clock.until(secs(72.0));
     assert_eq!(weight(&late), 1.0);
-    // the one that came back in time keeps its overlay for good
+    // The instance that returned in time keeps its overlay permanently.
     assert_eq!(weight(&quick), 5.0);
 }
 
-/// A change that has subscribers takes another way to its snapshot.
+/// Changes to a service with subscribers reach the snapshot by a different code path.
 #[test]
 fn n087_an_instance_that_restarts_under_the_eyes_of_a_subscriber_stays_disabled() {
     let (s, ip) = (name("orders"), addr());
@@ -300,7 +300,7 @@ fn n087_an_instance_that_restarts_under_the_eyes_of_a_subscriber_stays_disabled(
     assert!(shown.is_empty(), "lost [enabled=false] of {shown:?}");
 }
 
-/// The same with a shorter life, to show that the setting is followed.
+/// Uses a shorter expiry to show that the setting is applied.
 #[test]
 fn n086_the_life_of_an_overlay_can_be_set() {
     let node = Node::with(Config::new().text("naming", "metadata-expiry", "1s"));

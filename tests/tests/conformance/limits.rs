@@ -1,8 +1,8 @@
-//! How often one address may ask.
+//! Per-address rate limits.
 
 use muster_tests::{Config, Grpc, Node, Request};
 
-/// More than a limit of two a second lets through, whatever else the machine does meanwhile.
+/// Enough requests to exceed a limit of two per second, even on a busy machine.
 const MANY: usize = 60;
 
 #[test]
@@ -25,7 +25,7 @@ fn an_operator_limits_clients_by_api() {
         "{refused}"
     );
 
-    // what has no limit is answered
+    // APIs without a limit are unaffected.
     assert!((0..MANY).all(|_| node.get("/nacos/v1/ns/instance/list?serviceName=s").status == 200));
 }
 
@@ -37,7 +37,7 @@ fn an_operator_limits_clients() {
     assert!(statuses.starts_with(&[200; 2]) && statuses.contains(&429), "{statuses:?}");
 }
 
-/// Where an operator has named no proxies, nobody is who he says he is.
+/// Without trusted proxies, `X-Forwarded-For` is ignored.
 #[test]
 fn another_address_in_a_header_escapes_no_limit() {
     let node = Node::with(Config::new().set("limits", "client", "2").set("http", "proxies", "[]"));

@@ -1,4 +1,4 @@
-//! New versions of the lookup that is in use.
+//! Rollout of new versions of the active member lookup.
 
 use muster_test_guests::component;
 use muster_tests::wait::hold;
@@ -22,9 +22,9 @@ fn a_version_that_loses_the_members_is_given_up_before_it_is_asked() {
     let versions = || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
     let first = versions()[0]["versions"][0]["sha256"].clone();
     for (way, why) in [
-        ("nobody", "it finds nobody, and the active version 1 members"),
-        ("others", "it finds 127.0.0.77, and none of the 1 members"),
-        ("breaks", "it finds nobody where the active version does"),
+        ("nobody", "it finds no members, but the active version finds 1"),
+        ("others", "it finds 127.0.0.77, but none of the 1 members"),
+        ("breaks", "it fails where the active version finds members"),
     ] {
         put(way);
         eventually(Duration::from_secs(60), || {

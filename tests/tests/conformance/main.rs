@@ -1,10 +1,10 @@
-//! What Nacos clients may rely on: literal requests and literal answers, against the real binary.
+//! Nacos conformance tests: literal requests and responses against the real binary.
 //!
-//! A test is named after the statements of the Nacos behaviour list that it shows (`n055_…`);
-//! `tests/statements` tells which statements have no test. Tests of an area share one node and
-//! keep apart by their own service names, addresses and namespaces; a test that turns a switch
-//! or needs other settings starts its own node. Most tests wait for timers, so `tests/run` runs many at a time, and leaves the
-//! longest waits to its `realtime` suite.
+//! A test is named after the statements of the Nacos behaviour list that it covers (`n055_…`);
+//! `tests/statements` reports statements without a test. Tests share one node and isolate themselves with
+//! unique service names, addresses and namespaces. A test that changes a switch or needs other settings
+//! starts its own node. Most tests wait for timers, so `tests/run` runs many in parallel and leaves the
+//! longest to its `realtime` suite.
 
 mod access;
 mod access_holes;

@@ -1,4 +1,4 @@
-//! `/metrics`, and what a node says of itself.
+//! `/metrics` and the node status.
 
 use crate::common::list;
 use muster_tests::grpc::SETUP;
@@ -43,7 +43,7 @@ fn metrics_follow_the_rules_and_count_requests_by_route() {
     ] {
         assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
     }
-    // the client asks as well, until it is registered
+    // The test client also sends health checks until it is registered, so the count varies.
     let asked = "muster_grpc_requests_total{type=\"HealthCheckRequest\",outcome=\"answered\"} ";
     assert!(text.lines().any(|line| line.starts_with(asked)), "{text}");
     for name in [
@@ -58,7 +58,7 @@ fn metrics_follow_the_rules_and_count_requests_by_route() {
     }
     let (said, seen) = (node.metric("process_resident_memory_bytes"), node.resident() as f64);
     assert!((said - seen).abs() < 0.5 * seen, "{said} {seen}");
-    // released names stay, in the units that they had
+    // Released metrics keep their names and units.
     let all = node.get("/nacos/metrics").body;
     let former = ["_ms: ", "_microseconds: ", "_milliseconds_total: "];
     let others =

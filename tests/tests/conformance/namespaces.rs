@@ -1,4 +1,4 @@
-//! Namespaces over HTTP, in all generations.
+//! Namespaces over HTTP, in all API versions.
 
 use crate::common::node;
 use muster_tests::{Reply, Request, name};
@@ -12,7 +12,7 @@ fn form(method: &str, path: &str, body: &str) -> Reply {
     node().http().send(&Request::new(method, path).form(body))
 }
 
-/// A namespace that was declared over v1.
+/// Creates a namespace over v1 and returns its id.
 fn declared() -> String {
     let id = name("space");
     create(&id, "Team").is(200, "true");
@@ -23,7 +23,7 @@ fn create(id: &str, shown: &str) -> Reply {
     form("POST", V1, &format!("customNamespaceId={id}&namespaceName={shown}&namespaceDesc=one"))
 }
 
-/// As v1 lists it.
+/// Returns the first matching namespace in the v1 list.
 fn listed(wanted: impl Fn(&Value) -> bool) -> Option<Value> {
     node().get(V1).json()["data"].as_array().expect("a list").iter().find(|space| wanted(space)).cloned()
 }
@@ -119,7 +119,7 @@ fn o013_o015_one_that_is_used_is_listed_counted_and_not_deleted_by_mistake() {
     assert_eq!(used["namespaceShowName"], *id, "what is in there stays");
 }
 
-/// Consoles and tools show the menus of configurations by it.
+/// Consoles and tools use this to decide whether to show their configuration menus.
 #[test]
 fn a_node_says_that_it_has_configurations() {
     let state = node().get("/nacos/v1/console/server/state").json();

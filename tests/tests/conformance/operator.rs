@@ -1,4 +1,4 @@
-//! Switches, metrics and the traffic gate. Tests that turn something have a node of their own.
+//! Switches, metrics and the traffic gate. Tests that change a switch use their own node.
 
 use crate::common::{SOON, keys, list, node, register, secs, turn};
 use muster_tests::ports::free_port;
@@ -66,7 +66,7 @@ fn n174_switches_have_the_documented_defaults() {
     for (field, value) in defaults().as_object().into_iter().flatten() {
         assert_eq!(now.get(field), Some(value), "{field}");
     }
-    // the same by every other way
+    // The other endpoints return the same switches.
     for path in
         ["/nacos/v2/ns/operator/switches", "/nacos/v2/ns/ops/switches", "/nacos/v3/admin/ns/ops/switches"]
     {
@@ -133,7 +133,7 @@ fn n179_a_push_version_above_the_clients_stops_its_pushes() {
     let newer = subscribe(&node, "orders", "Nacos-Java-Client:v10.0.0");
     let go = subscribe(&node, "orders", "Nacos-Go-Client:v1.1.4");
     register(&node, "orders", &addr(), "");
-    // numbers are compared, not text
+    // Versions are compared numerically.
     newer.wait_for(SOON, |p| p.hosts().len() == 1);
     go.wait_for(SOON, |p| p.hosts().len() == 1);
     assert!(java.receive(secs(2.0)).is_none());
@@ -145,7 +145,7 @@ fn n180_an_unknown_entry_is_ok_and_changes_nothing() {
     assert_eq!(keys(&switches(node())).iter().filter(|k| k.contains("noSuch")).count(), 0);
 }
 
-/// On one node the difference shows in what is stored: `debug=true` is gone after a restart.
+/// On a single node the difference shows in persistence: a `debug=true` change is lost on restart.
 #[test]
 fn n181_debug_is_for_this_node_only() {
     let mut node = Node::start();
@@ -166,7 +166,7 @@ fn n182_limited_urls_answer_with_their_status() {
     node.get("/nacos/v1/ns/instance/list?serviceName=orders").is(501, "");
     node.get("/nacos/v1/ns/catalog/services?pageNo=1&pageSize=1").is(429, "");
     register(&node, "orders", &addr(), "");
-    // only the old API has this gate
+    // Only the v1 API has this gate.
     node.get("/nacos/v2/ns/instance/list?serviceName=orders").data();
 }
 
@@ -199,8 +199,8 @@ fn n183_n184_n185_n186_n187_an_overridden_status_closes_the_gate() {
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json(), json!({"status": "UP"}));
 }
 
-/// From the first accepted connection on, a starting node says STARTING or serves; once it has
-/// served it does not go back.
+/// From its first accepted connection, a node either reports STARTING or serves. It never returns to
+/// STARTING.
 #[test]
 fn n188_a_node_is_starting_until_it_is_up() {
     let folder = tempfile::TempDir::with_prefix("muster-starting-").expect("a temporary folder");
@@ -233,7 +233,7 @@ fn n190_an_api_that_is_off_is_gone() {
         let reply = node.get(path);
         assert_eq!((reply.status, &reply.value()["code"]), (410, &json!(40000)), "{path}: {}", reply.body);
     }
-    // what clients use, and the API that replaces it, is still there
+    // The client API and the replacement admin API remain available.
     register(&node, "orders", &addr(), "");
     assert_eq!(node.get("/nacos/v1/ns/operator/metrics").json(), json!({"status": "UP"}));
     node.get("/nacos/v3/admin/ns/ops/switches").data();

@@ -1,16 +1,16 @@
-//! What survives a restart: in order, and by `kill -9`.
+//! Durability across graceful restarts and `kill -9`.
 
 use crate::common::{LASTING, host, list, listed, register};
 use muster_tests::{Config, Node, addr, encode};
 use serde_json::{Value, json};
 
-/// Everything an operator can store, read back through the API.
+/// Reads back everything that an operator can store.
 fn stored(node: &Node) -> Value {
     let service = node.get("/nacos/v1/ns/service?serviceName=db").json();
     let catalog = node.get("/nacos/v1/ns/catalog/service?serviceName=db").json();
     let mut hosts = node.get("/nacos/v3/admin/ns/instance/list?serviceName=db&clusterName=C1").data();
     for host in hosts.as_array_mut().into_iter().flatten() {
-        // the checks of the node decide this one
+        // Health is determined by the node's checks.
         host.as_object_mut().map(|h| h.remove("healthy"));
         host.as_object_mut().map(|h| h.remove("valid"));
     }
@@ -51,7 +51,7 @@ fn n346_n347_n348_what_was_acknowledged_survives_a_restart_and_a_kill() {
     node.kill();
     node.start_again();
     assert_eq!(stored(&node), before, "after a kill");
-    // and what comes after a restart is kept, too
+    // Writes after a restart are durable too.
     node.put("/nacos/v1/ns/service?serviceName=db&protectThreshold=0.9").ok();
     node.kill();
     node.start_again();
@@ -69,7 +69,7 @@ fn n348_an_overlay_waits_for_its_ephemeral_instance() {
     .ok();
     node.kill();
     node.start_again();
-    // ephemeral instances are not stored, and without a hold they are not shown either
+    // Ephemeral instances are not persisted, and without a restart hold they are not listed either.
     assert!(listed(&node, "orders").is_empty());
     register(&node, "orders", &ip, LASTING);
     let host = host(&node, "orders");
@@ -89,6 +89,6 @@ fn n346_a_deleted_instance_stays_deleted_and_health_is_checked_again() {
     node.start_again();
     let hosts = list(&node, "db", "")["hosts"].clone();
     assert_eq!((hosts.as_array().map(Vec::len), &hosts[0]["port"]), (Some(1), &json!(9002)));
-    // nobody listens there: the restarted node finds out
+    // Nothing listens on that port, which the restarted node detects.
     crate::common::wait_listed(&node, "db", crate::common::secs(12.0), &["127.0.0.1:9002=false"]);
 }

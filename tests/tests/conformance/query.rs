@@ -1,11 +1,11 @@
-//! What queries return: protection, selectors, pushes.
+//! Query results: protection, selectors and pushes.
 
 use crate::common::{SOON, admin_list, hosts, list, node, register, secs};
 use muster_tests::udp::Subscriber;
 use muster_tests::{Config, Node, Request, addr, encode, name};
 use serde_json::{Value, json};
 
-/// A service for ephemeral instances with stored metadata.
+/// Creates an ephemeral service with stored metadata.
 fn create(threshold: &str) -> String {
     let s = name("orders");
     let query = format!("serviceName={s}&ephemeral=true&protectThreshold={threshold}");
@@ -41,7 +41,7 @@ fn n108_n109_protection_starts_at_the_threshold() {
     fill(&s, &[true, false]);
     let now = list(node(), &s, "");
     assert_eq!((healths(&now), protected(&now)), (vec![true, true], true), "{now}");
-    // the 1.x synonym says the same
+    // The 1.x alias has the same value.
     assert!(now["hosts"].as_array().is_some_and(|a| a.iter().all(|h| h["valid"] == true)), "{now}");
     fill(&s, &[true]);
     let now = list(node(), &s, "");

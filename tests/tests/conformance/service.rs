@@ -1,4 +1,4 @@
-//! Services, clusters and the health that operators set.
+//! Services, service clusters and operator-set health.
 
 use crate::common::{
     LASTING, SOON, deregister, host, keys, list, listed, node, register, secs, texts, wait_listed,
@@ -80,7 +80,7 @@ fn n133_put_replaces_threshold_metadata_and_selector_but_not_clusters() {
     let checker = encode(r#"{"type":"HTTP","path":"/health","headers":"","expectedResponseCode":200}"#);
     let cluster = format!("serviceName={s}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     node().put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={checker}")).ok();
-    // the update of a cluster leaves the rest (also stated as N351, for all members)
+    // Updating a cluster leaves the rest unchanged (N351 states the same for all members).
     let before = service_v1("GET", &format!("serviceName={s}")).json();
     assert_eq!(
         (&before["protectThreshold"], &before["metadata"]),
@@ -258,7 +258,7 @@ fn exists(node: &Node, service: &str) -> bool {
     node.get(format!("/nacos/v1/ns/service?serviceName={service}")).status == 200
 }
 
-/// Nacos's own times: looked at every 60 s, removed when empty for 60 s.
+/// Uses Nacos's defaults: a scan every 60 s removes services that have been empty for 60 s.
 #[test]
 fn n147_an_empty_service_is_removed_after_60_seconds() {
     let clock = Clock::start();
@@ -279,7 +279,7 @@ fn n147_an_empty_service_is_removed_after_60_seconds() {
     assert!(exists(node(), &kept));
 }
 
-/// With shorter times; the metadata of a removed service waits for its return.
+/// Uses shorter timers. The metadata of a removed service is retained in case it returns.
 #[test]
 fn n147_n148_the_metadata_of_a_removed_service_goes_later() {
     let quick = Config::new()
@@ -298,14 +298,14 @@ fn n147_n148_the_metadata_of_a_removed_service_goes_later() {
         eventually(SOON, || hold(!exists(&node, s), || format!("{s} is there")));
     }
     let clock = Clock::start();
-    // back in time: what operators had set is in force again
+    // The service returns in time, so the operator's settings apply again.
     register(&node, "soon", &addr(), LASTING);
     assert_eq!(threshold("soon"), Some(0.75));
     clock.until(secs(14.0));
     register(&node, "late", &addr(), LASTING);
     assert_eq!(threshold("late"), Some(0.0));
     assert_eq!(threshold("soon"), Some(0.75));
-    // no check has found anything, so none is named for it
+    // No health check caused a change, so the audit log names none.
     let record = node.get("/nacos/v3/admin/muster/audit?size=1000").data();
     assert!(!record.to_string().contains("health checks"), "{record}");
 }
@@ -364,7 +364,7 @@ fn n151_n152_n153_operators_set_health_only_where_nothing_checks() {
         node().put(format!("/nacos/v2/ns/health/instance?serviceName={s}&ip={ip}&port=8080&healthy=false"));
     assert_eq!(v2.failure(400, 30000, "server error"), text);
     put_cluster(&s, "DEFAULT", 80, true, r#"{"type":"NONE"}"#).ok();
-    // a second, healthy one keeps the threshold of the stored metadata (0) from protecting
+    // A second, healthy instance keeps the stored threshold (0) from triggering protection.
     let other = addr();
     register(node(), &s, &other, "&ephemeral=false&healthy=true");
     set_health(&s, &other, "healthy=true").ok();
@@ -374,12 +374,12 @@ fn n151_n152_n153_operators_set_health_only_where_nothing_checks() {
     set_health(&s, &ip, "valid=true").ok();
     assert_eq!(listed(node(), &s), both(true));
     set_health(&s, &ip, "x=1").is(400, "Param 'healthy' is required.");
-    // unknown, with NONE stored: nothing to do
+    // An unknown instance with checker NONE is a no-op.
     set_health(&s, &addr(), "healthy=true").ok();
     let query = format!("serviceName={s}&ip={ip}&port=8080&healthy=false");
     assert_eq!(node().put(format!("/nacos/v3/admin/ns/health/instance?{query}")).data(), "ok");
     assert_eq!(listed(node(), &s), both(false));
-    // nothing checks, so nothing changes it back
+    // Without a checker nothing reverts the health.
     never(secs(9.0), || {
         let now = listed(node(), &s);
         hold(now == both(false), || format!("{now:?}"))

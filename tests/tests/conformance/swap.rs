@@ -1,7 +1,7 @@
-//! Hot swap of a health check under load: versions that are good, that break and that judge otherwise come to a node that
-//! runs, and no instance ever changes its health.
+//! Hot swap of a health check under load. Good, crashing and disagreeing versions are installed on a running
+//! node, and no instance ever changes health.
 //!
-//! The versions are plugins that misbehave on purpose (`tests/guests`), all under one name.
+//! The versions are deliberately misbehaving plugins (`tests/guests`), all under one name.
 
 use crate::common::{admin_list, done, plugin};
 use muster_test_guests::component;
@@ -19,10 +19,10 @@ use tempfile::TempDir;
 const MANIFEST: &str = "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[grants]\ndial = true\n";
 const SERVICE: &str = "swapped";
 const INSTANCES: u16 = 40;
-/// From a command to its end, on a machine that does much else.
+/// Timeout for a command to complete on a busy machine.
 const DONE: Duration = Duration::from_secs(120);
 
-/// A folder of plugins with one version of `guest` in it.
+/// Creates a plugin directory with one version of `guest`.
 fn folder(version: &str) -> TempDir {
     let folder = TempDir::with_prefix("muster-swap-").expect("a temporary folder");
     put(folder.path(), version);
@@ -40,11 +40,11 @@ fn node(folder: &Path) -> Node {
     Node::with(config(folder))
 }
 
-/// One verdict turns an instance, so that a single wrong one is seen.
+/// One verdict causes a health transition, so a single wrong verdict is visible.
 fn config(folder: &Path) -> Config {
     let mut config = Config::new()
         .text("plugins", "directory", &folder.to_string_lossy())
-        // the versions that are sent are not signed
+        // The uploaded versions are unsigned.
         .text("plugins", "unsigned", "warn");
     for (key, value) in [("rise", "1"), ("fall", "1")] {
         config = config.set("health", key, value);
@@ -58,7 +58,7 @@ fn config(folder: &Path) -> Config {
         config = config.set("plugins.rollout", key, value);
     }
     for (key, value) in
-        // all instances have one target: it is in the first share of the canary, or in a later one
+        // All instances share one target, which may or may not be in the first canary share.
         [
             ("shadow-time", "500ms"),
             ("canary-time", "500ms"),
@@ -72,21 +72,21 @@ fn config(folder: &Path) -> Config {
     config
 }
 
-/// A target that says that it is well.
+/// Opens a target that reports itself healthy.
 fn well() -> LineTarget {
     LineTarget::open(Script::Greet(b"well".to_vec()))
 }
 
-/// Has `guest` check the service with these settings, at one port for all instances.
+/// Sets the service's checker, with one check port for all instances.
 fn check(node: &Node, service: &str, port: u16, checker: &str) {
-    // there is one already the second time
+    // The service already exists on a second call.
     node.post(format!("/nacos/v1/ns/service?serviceName={service}"));
     let query =
         format!("serviceName={service}&clusterName=DEFAULT&checkPort={port}&useInstancePort4Check=false");
     node.put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(checker))).ok();
 }
 
-/// Persistent instances that `guest` checks, once all of them were found healthy.
+/// Registers persistent instances checked by `guest` and waits until all are healthy.
 fn load(node: &Node, target: &LineTarget) {
     check(node, SERVICE, target.port, r#"{"type":"guest"}"#);
     register(node);
@@ -95,7 +95,7 @@ fn load(node: &Node, target: &LineTarget) {
     });
 }
 
-/// Persistent instances that are not healthy.
+/// Registers persistent instances as unhealthy.
 fn register(node: &Node) {
     for port in 1..=INSTANCES {
         let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port={port}&ephemeral=false&healthy=false");
@@ -108,7 +108,7 @@ fn healthy(node: &Node) -> usize {
     list.as_array().into_iter().flatten().filter(|one| one["healthy"] == true).count()
 }
 
-/// Looks all the time whether an instance is called unhealthy.
+/// Polls continuously for instances that are reported unhealthy.
 struct Watch {
     end: Arc<AtomicBool>,
     flips: Arc<AtomicUsize>,
@@ -149,20 +149,21 @@ fn active(node: &Node) -> Value {
     all["versions"][0]["sha256"].clone()
 }
 
-/// A number of `guest`, whose versions all say that they are 1.0.0.
+/// Returns a metric of `guest`. All its builds report version 1.0.0.
 fn metric(node: &Node, name: &str, role: &str, more: &str) -> f64 {
     let labels = format!("kind=\"health-check\",plugin=\"guest\",version=\"1.0.0\",role=\"{role}\"{more}");
     node.metric(&format!("muster_plugin_{name}{{{labels}}}"))
 }
 
-/// What the last check of the first instance said.
+/// Returns the message of the first instance's last probe.
 fn said(node: &Node) -> String {
     let query = format!("serviceName={SERVICE}&ip=127.0.0.1&port=1");
     let explained = node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data();
     explained["probe"]["last"]["message"].as_str().unwrap_or_default().to_owned()
 }
 
-/// `counts_calls` says how often it was called, `connects` says nothing.
+/// Waits until `version` produces the verdicts: `counts_calls` reports its call count, `connects` has no
+/// message.
 fn wait_judged_by(node: &Node, version: &str) {
     let counts = version == "counts_calls";
     eventually(DONE, || hold(said(node).contains("from") == counts, || format!("{:?}", said(node))));
@@ -187,11 +188,11 @@ fn versions_that_break_or_judge_otherwise_are_rolled_back_and_no_instance_turns(
         assert_eq!((&all["failed"]["reason"], &all["rollout"]), (&reason.into(), &Value::Null), "{all}");
         assert_eq!(active(&node), before, "{version}");
     }
-    // refused before it is called for anybody
+    // Rejected before it probes any instance.
     let file = put(files.path(), "does_nothing");
     let (good, said) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     assert!(!good && said.contains("it passes a target that refuses connections"), "{said}");
-    // refused before it is called at all: it says another name than its manifest
+    // Rejected before any probe: its name differs from its manifest.
     let file = put(files.path(), "lies_about_name");
     let (good, said) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     assert!(!good && said.contains("rolled back in verified"), "{said}");
@@ -202,7 +203,7 @@ fn versions_that_break_or_judge_otherwise_are_rolled_back_and_no_instance_turns(
 #[test]
 fn a_version_that_takes_much_longer_is_rolled_back() {
     let (folder, files) = (folder("does_nothing"), TempDir::new().expect("a temporary folder"));
-    // a hundred answers are wanted to know how long the slowest take
+    // Estimating tail latency needs a hundred samples.
     let config = config(folder.path()).set("plugins.rollout", "shadow-runs", "500");
     let config = config.set("plugins.rollout", "slowdown", "1").text("plugins.rollout", "slack", "200ms");
     let (node, target) = (Node::with(config), well());
@@ -215,12 +216,12 @@ fn a_version_that_takes_much_longer_is_rolled_back() {
     watch.no_flips();
 }
 
-/// What a canary says against a target is asked of the active version, too.
+/// A failing verdict of the canary is confirmed with the active version.
 #[test]
 fn a_canary_that_judges_otherwise_is_rolled_back_and_turns_nobody() {
     let (folder, files) = (folder("does_nothing"), TempDir::new().expect("a temporary folder"));
     let mut config = config(folder.path()).text("plugins.rollout", "patience", "120s");
-    // nothing is found out in shadow
+    // The shadow stage samples nothing.
     for (key, value) in [("shadow-share", "0.0"), ("canary-share", "1.0")] {
         config = config.set("plugins.rollout", key, value);
     }
@@ -244,12 +245,14 @@ fn a_canary_that_judges_otherwise_is_rolled_back_and_turns_nobody() {
     watch.no_flips();
 }
 
-/// What a service does to a plugin is its own affair: a target that breaks every version keeps none away from the others.
+/// Faults caused by one service are isolated: a target that crashes every version does not block the rollout
+/// for other services.
 #[test]
 fn a_service_that_breaks_both_versions_holds_up_no_upgrade() {
     let (folder, files) = (folder("subtly_wrong:honest"), TempDir::new().expect("a temporary folder"));
     let mut config = config(folder.path()).set("plugins.rollout", "shadow-share", "1.0");
-    // it goes on by command, and breaks in both stages before it is called off for that service
+    // The rollout is advanced manually. The candidate crashes in both stages before it is suspended for that
+    // service.
     for (key, value) in [("shadow-time", "120s"), ("probation", "4s")] {
         config = config.text("plugins.rollout", key, value);
     }
@@ -278,8 +281,8 @@ fn a_service_that_breaks_both_versions_holds_up_no_upgrade() {
     watch.no_flips();
 }
 
-/// Who puts a plugin in quarantine wants no instance to turn by it, whatever the version; and nothing that a version says
-/// while there is nothing to compare it with moves it on.
+/// A quarantined plugin must cause no health transitions in any version. Without an active version to compare
+/// with, the candidate's verdicts do not advance the rollout.
 #[test]
 fn a_canary_of_a_plugin_in_quarantine_is_tried_and_not_believed() {
     let (folder, files) = (folder("counts_calls"), TempDir::new().expect("a temporary folder"));
@@ -306,14 +309,14 @@ fn a_canary_of_a_plugin_in_quarantine_is_tried_and_not_believed() {
     eventually(DONE, || hold(healthy(&node) == usize::from(INSTANCES), || healthy(&node).to_string()));
 }
 
-/// The settings of a service are judged by the new version before it is called for any instance.
+/// The candidate validates each service's settings before it probes any instance.
 #[test]
 fn a_version_that_does_not_take_the_settings_in_use_is_refused() {
     let (folder, files) = (folder("tells_secrets"), TempDir::new().expect("a temporary folder"));
     let node = node(folder.path());
     check(&node, SERVICE, 1, r#"{"type":"guest","password":"of the service"}"#);
     let before = active(&node);
-    // it wants no passwords
+    // This version accepts no `password` setting.
     let file = put(files.path(), "counts_calls");
     let (good, said) = plugin(&node, &["install", &file.to_string_lossy(), "--wait"]);
     let why = format!("DEFAULT_GROUP@@{SERVICE} are not accepted: setting 'password'");
@@ -329,7 +332,7 @@ fn a_good_version_goes_through_shadow_and_canary_stays_over_a_restart_and_can_be
     load(&node, &target);
     let first = active(&node);
     let watch = Watch::start(&node);
-    // asks for less than the one before: nobody has to approve it
+    // It requests fewer grants than the previous version, so it needs no approval.
     put(folder.path(), "connects");
     let mut stages = Vec::new();
     eventually(DONE, || {
@@ -387,12 +390,12 @@ fn a_plugin_in_quarantine_is_not_called_and_health_stays() {
     watch.no_flips();
 }
 
-/// What all members want is looked at again whenever any of it changes: it must not say otherwise than the node.
+/// The cluster's desired state is reapplied whenever any part of it changes, so it must agree with the node.
 #[test]
 fn another_version_ends_a_quarantine_for_good() {
     let folder = folder("counts_calls");
     let mut node = node(folder.path());
-    // the second one is answered after the node has seen the first
+    // The second command returns only after the node has applied the first.
     let change_another = |node: &Node| {
         done(node, &["quarantine", "subset"]);
         done(node, &["quarantine", "subset", "--release"]);
@@ -429,20 +432,20 @@ fn commands_that_cannot_be_followed_say_what_would_be_right() {
         assert!(!good && said.contains(says), "{words:?}: {said}");
     };
     refused(&["rollout", "nobody"], "there is no plugin \"nobody\"");
-    refused(&["rollout", "TCP"], "has no version on its way");
+    refused(&["rollout", "TCP"], "has no candidate version");
     refused(&["rollback", "TCP"], "has no previous version");
     std::fs::write(files.path().join("tcp.wasm"), component("does_nothing")).expect("written");
     std::fs::write(files.path().join("tcp.toml"), MANIFEST.replace("guest", "TCP")).expect("written");
     let file = files.path().join("tcp.wasm");
     refused(&["install", &file.to_string_lossy()], "plugins.replace-bundled = true");
-    // whoever reaches the API may be anybody
+    // Uploads through the API are untrusted.
     let unsigned = put(files.path(), "does_nothing");
     refused(&["install", &unsigned.to_string_lossy(), "--wait"], "it is not signed");
     std::fs::remove_file(files.path().join("tcp.toml")).expect("removed");
     refused(&["install", &file.to_string_lossy()], "has no manifest");
 }
 
-/// Whoever reaches the API may be anybody: what nobody signed leaves no trace, and stops no later start.
+/// Uploads through the API are untrusted: an unsigned plugin is not stored and cannot block a later start.
 #[test]
 fn what_is_refused_is_not_kept() {
     let (folder, files) = (folder("does_nothing"), TempDir::new().expect("a temporary folder"));
@@ -458,7 +461,7 @@ fn what_is_refused_is_not_kept() {
     assert_eq!(active(&node), before["versions"][0]["sha256"]);
 }
 
-/// Nobody signs what lies in the folder of a node that is alone, and what it asks for can be approved all the same.
+/// Plugins in a standalone node's directory need no signature, and their grants can still be approved.
 #[test]
 fn a_file_of_the_folder_that_asks_for_more_is_taken_once_that_is_approved() {
     let folder = folder("does_nothing");

@@ -1,4 +1,4 @@
-//! Whom a node may dial for its health checks. Every address here is loopback: what is excluded is a part of it.
+//! The health-check target allow-list. All addresses are loopback; the tests deny part of that range.
 
 use crate::common::{SOON, host, instance_body, secs};
 use muster_tests::grpc::SETUP;
@@ -50,7 +50,7 @@ fn checks_do_not_begin_where_there_is_somebody_who_may_not_be_dialled() {
     set("v3/admin", "HTTP").has(400, REFUSED);
 }
 
-/// A row of an earlier time, or one that came by a name: shown with the health it has, and left alone.
+/// An instance stored earlier, or registered by host name, keeps its health and is not probed.
 #[test]
 fn who_is_there_already_is_shown_never_dialled_and_the_reason_is_told() {
     let target = TcpTarget::open();

@@ -1,6 +1,8 @@
-//! What real servers answered, asked of a node: `tests/transcripts` has the requests and answers of a Nacos 2.5.1 and 3.1, with
-//! and without logins, and, in
-//! `differences.toml`, where Muster answers something else and why. Any other difference fails, and so does a listed one that is none.
+//! Replays recorded Nacos traffic against a node.
+//!
+//! `tests/transcripts` has requests and responses of Nacos 2.5.1 and 3.1, with and without authentication.
+//! `differences.toml` lists where Muster responds differently and why. An unlisted difference fails the test,
+//! and so does a listed one that no longer occurs.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,16 +11,16 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Differs from run to run.
+/// Fields that differ between runs.
 const VOLATILE: [&str; 8] =
     ["createTime", "createdTime", "id", "lastId", "lastModified", "lastModifiedTime", "modifyTime", "nid"];
-/// What servers draw, by the names that clients give it back under.
+/// Names under which clients send server-generated ids back.
 const DRAWN: [&str; 4] = ["cfgId", "configId", "id", "nid"];
 
-/// Places where two answers differ, without the numbers of items.
+/// JSON paths at which two responses differ, without array indices.
 type Places = BTreeSet<String>;
 
-/// What the real server drew, and what this one did.
+/// Maps the ids and tokens that Nacos generated to those that this node generated.
 #[derive(Default)]
 struct Drawn(BTreeMap<String, String>);
 
@@ -27,7 +29,7 @@ fn text(value: &Value) -> String {
 }
 
 impl Drawn {
-    /// Compares, and learns what was drawn.
+    /// Compares two values and records generated ids.
     fn compare(&mut self, at: &str, want: &Value, got: &Value, places: &mut Places) {
         match (want, got) {
             (Value::Object(want), Value::Object(got)) => {
@@ -57,7 +59,7 @@ impl Drawn {
                     self.compare(&format!("{at}[]"), want, got, places);
                 }
             }
-            // Nacos pads some texts, and keeps JSON in some.
+            // Nacos pads some strings and embeds JSON in others.
             (Value::String(want), Value::String(got)) if want.trim_end() == got.trim_end() => {}
             (Value::String(want), Value::String(got)) if want.starts_with('{') && got.starts_with('{') => {
                 self.compare(at, &parsed(want), &parsed(got), places);
@@ -73,13 +75,13 @@ impl Drawn {
         self.0.get(drawn).cloned().unwrap_or_else(|| drawn.to_owned())
     }
 
-    /// A text in which a token stands: that which this server gave for the same login.
+    /// Replaces recorded tokens with those that this node issued for the same login.
     fn with_token(&self, text: &str) -> String {
         let tokens = self.0.iter().filter(|(want, _)| want.starts_with("eyJ"));
         tokens.fold(text.to_owned(), |text, (want, got)| text.replace(want, got))
     }
 
-    /// The path with what this server drew.
+    /// Replaces recorded ids in a query with this node's.
     fn path(&self, path: &str) -> String {
         let Some((path, query)) = path.split_once('?') else { return path.to_owned() };
         let pairs = query.split('&').map(|pair| match pair.split_once('=') {
@@ -89,7 +91,7 @@ impl Drawn {
         format!("{path}?{}", pairs.collect::<Vec<_>>().join("&"))
     }
 
-    /// The same of a list in JSON.
+    /// Replaces recorded ids in a JSON array with this node's.
     fn body(&self, body: &str) -> String {
         let Ok(Value::Array(mut items)) = serde_json::from_str(body) else { return body.to_owned() };
         for item in items.iter_mut().filter_map(Value::as_object_mut) {
@@ -105,7 +107,7 @@ fn ask(node: &Node, drawn: &Drawn, request: &Value) -> Reply {
     let part = |name: &str| request[name].as_str().unwrap_or_default();
     let mut path = drawn.with_token(&drawn.path(part("path")));
     if path.ends_with("/admin") {
-        // whoever comes first is nobody here
+        // Muster requires the bootstrap token to create the first administrator.
         let token =
             std::fs::read_to_string(node.data().join("first-administrator.token")).unwrap_or_default();
         path.push_str(&format!("?bootstrapToken={}", token.trim()));
@@ -125,12 +127,12 @@ fn ask(node: &Node, drawn: &Drawn, request: &Value) -> Reply {
     node.http().send(&if body.is_empty() { sent } else { sent.body(kind, body) })
 }
 
-/// JSON as such, and other text as text; Nacos ends some texts with a line end.
+/// Parses JSON, falling back to a string. Nacos ends some responses with a newline.
 fn parsed(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| text.trim_end().into())
 }
 
-/// Where the answers to each request differ.
+/// Replays a transcript and returns the differences for each request.
 fn replay(folder: &Path, release: &str) -> BTreeMap<String, Places> {
     let clients = if release.ends_with("-access") { "login" } else { "open" };
     let node = Node::with(Config::new().text("access", "clients", clients));

@@ -1,4 +1,4 @@
-//! UDP push to subscribers of 1.x.
+//! UDP push to 1.x subscribers.
 
 use crate::common::{LASTING, SOON, list, node, register, secs, turn};
 use muster_tests::udp::{Packet, Subscriber};
@@ -42,7 +42,7 @@ fn n191_n194_n195_n197_a_change_is_pushed_to_the_subscribed_address() {
         (&one["namespaceId"], &one["serviceName"]),
         (&json!("public"), &json!(format!("DEFAULT_GROUP@@{s}")))
     );
-    // the first subscription brings a push of its own, perhaps of nothing
+    // The first subscription triggers a push, possibly empty.
     subscriber.drain(secs(1.5));
     register(node(), &s, &ip, "");
     let push = subscriber.wait_for(SOON, |p| p.hosts().len() == 1);
@@ -103,7 +103,7 @@ fn n196_long_packets_are_compressed() {
     assert!(long.raw.len() < long.length, "{} of {}", long.raw.len(), long.length);
 }
 
-/// A subscriber that has just been told of one host, and has not acknowledged it.
+/// Returns a subscriber and a push of one host that it has not acknowledged.
 fn unacknowledged() -> (Subscriber, Packet) {
     let s = name("orders");
     let subscriber = subscribe(&s, Some(JAVA));
@@ -188,7 +188,7 @@ fn n202_pushes_can_be_switched_off() {
     subscriber.wait_for(SOON, |p| p.hosts().len() == 2);
 }
 
-/// Many changes in a row neither flood a subscriber nor keep it waiting.
+/// A burst of changes neither floods nor starves a subscriber.
 #[test]
 fn a_steady_stream_of_changes_is_merged() {
     let s = name("orders");
@@ -210,7 +210,7 @@ fn a_steady_stream_of_changes_is_merged() {
         p.hosts().len() == 20
     });
     assert!(writer.join().is_ok());
-    // two a second at most, and the first one
+    // At most two per second, plus the first one.
     let most = clock.elapsed().as_secs_f64() * 2.0 + 2.0;
     assert!(pushes.len() >= 2 && (pushes.len() as f64) < most, "{pushes:?}");
 }

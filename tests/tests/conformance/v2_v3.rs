@@ -1,4 +1,4 @@
-//! What v2 and v3 do differently from v1.
+//! Differences of the v2 and v3 APIs from v1.
 
 use crate::common::{admin_list, host, hosts, keys, list, node, register, texts};
 use muster_tests::{Request, addr, encode, name};
@@ -15,7 +15,7 @@ fn n154_n155_v2_answers_in_an_envelope() {
     assert!(kind.starts_with("application/json"), "{kind}");
     let host = host(node(), &format!("G@@{s}"));
     assert_eq!((&host["weight"], &host["clusterName"]), (&json!(2.0), &json!("C1")));
-    // update, look, delete
+    // Update, read, delete.
     let key = format!("serviceName={s}&groupName=G&ip={ip}&port=8080&clusterName=C1");
     assert_eq!(node().put(format!("/nacos/v2/ns/instance?{key}&weight=3")).data(), "ok");
     assert_eq!(
@@ -49,7 +49,7 @@ fn n157_v2_beats_are_bare() {
     let query = format!("serviceName=DEFAULT_GROUP@@{s}&ip={ip}&port=8080&clusterName=DEFAULT");
     let reply = node().put(format!("/nacos/v2/ns/instance/beat?{query}"));
     assert_eq!(reply.json(), json!({"clientBeatInterval": 5000, "code": 10200, "lightBeatEnabled": true}));
-    // as are patch and statuses
+    // Patch and statuses have no envelope either.
     let query =
         format!("serviceName=DEFAULT_GROUP@@{s}&ip={ip}&port=8080&weight=4&enabled=true&metadata=%7B%7D");
     node().patch(format!("/nacos/v2/ns/instance?{query}")).ok();
@@ -145,7 +145,7 @@ fn n165_n166_v3_admin_list_knows_disabled_and_missing() {
     assert_eq!((&instance["ip"], &instance["enabled"]), (&json!(off), &json!(false)));
 }
 
-/// Nacos overwrites what is absent with 1.0 and true; Muster leaves it.
+/// Nacos resets omitted fields to 1.0 and true; Muster keeps them.
 #[test]
 fn v3_partial_update_leaves_what_is_absent() {
     let (s, ip) = (name("orders"), addr());
@@ -220,7 +220,7 @@ fn unknown_paths_and_parts_that_a_naming_node_lacks_are_answered() {
         let reply = node().get(path);
         assert!((400..=501).contains(&reply.status), "{path}: {reply:?}");
     }
-    // login with authentication off: a client with a user name always asks
+    // A client with a username always logs in, even with authentication off.
     let login = Request::new("POST", "/nacos/v1/auth/users/login?username=nacos").form("password=nacos");
     let token = node().send(&login).json();
     assert!(token["accessToken"].as_str().is_some_and(|t| !t.is_empty()), "{token}");

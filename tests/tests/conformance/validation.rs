@@ -1,4 +1,4 @@
-//! What is refused, with which words.
+//! Parameter validation and its error messages.
 
 use crate::common::{host, listed, node, register};
 use muster_tests::{Config, Node, addr, encode, name};
@@ -108,7 +108,7 @@ fn n043_a_service_name_has_no_blank_and_no_cjk_character() {
     for bad in ["a\u{4e2d}b", "a b", "a\tb"] {
         attempt(node(), bad, "").is(400, text);
     }
-    // only the ideographs of the basic block are refused
+    // Only ideographs of the basic block are rejected.
     attempt(node(), &format!("\u{3042}-{}", name("orders")), "").ok();
 }
 
@@ -156,7 +156,7 @@ fn n049_with_the_parameter_check_off_none_of_this_applies() {
     attempt(&node, "a\u{4e2d}b", "").ok();
     let metadata = encode(&json!({"k": "v".repeat(2000)}).to_string());
     attempt(&node, "orders", &format!("&groupName={}&metadata={metadata}", "g".repeat(129))).ok();
-    // the checks of the instance itself are not part of it
+    // Instance validation still applies.
     attempt(&node, "orders", "&weight=-1").has(400, WEIGHT);
 }
 
@@ -177,7 +177,7 @@ fn n053_n054_metadata_is_json_or_pairs() {
     attempt(node(), &s, "&metadata=a%3Db%3Dc").has(400, "metadata format incorrect:");
     register(node(), &s, &ip, "&metadata=k%3Dv%2Ck2%3Dv2");
     let pairs = host(node(), &s)["metadata"].clone();
-    // scripts that join pairs in a loop leave a comma
+    // Scripts that join pairs in a loop leave a trailing comma.
     register(node(), &s, &ip, "&metadata=k=v,%20k2=v2,");
     assert_eq!(host(node(), &s)["metadata"], pairs);
     attempt(node(), &s, &format!("&metadata={}", encode(r#"{"k":"v",}"#))).has(400, "trailing comma");

@@ -1,10 +1,10 @@
-//! A plugin that misbehaves at random beside good ones, in a real node: nothing turns that should not, memory stays
-//! flat, and the plugin comes back from quarantine by itself.
+//! Chaos test: a plugin fails at random next to working ones in a real node. No instance changes health,
+//! memory stays flat, and the plugin leaves quarantine on its own.
 //!
-//! The plugin (`tests/guests/check/chaos.rs`) does what its targets tell it, and the targets are ours. Three seasons, over
-//! and over: drizzle (15 % of its calls go wrong, each time in another way), storm (all do, until it is in quarantine),
-//! calm (none does, until it is called again). One round is enough for every run of the tests;
-//! `MUSTER_CHAOS_SECONDS=600` makes it go on, with longer drizzles, and print its figures.
+//! The plugin (`tests/guests/check/chaos.rs`) takes its commands from the targets. Each round has three
+//! phases: intermittent (15 % of calls fail, in varying ways), failing (all fail, until quarantine) and
+//! healthy (none fails, until the plugin is called again). One round runs by default;
+//! `MUSTER_CHAOS_SECONDS=600` runs more, with longer intermittent phases, and prints statistics.
 
 use muster_tests::target::TcpTarget;
 use muster_tests::wait::{Clock, hold, pause};
@@ -22,11 +22,11 @@ const GOOD: usize = 12;
 const SICK: usize = 4;
 const WILD: usize = 10;
 
-/// Everything that the plugin can do wrong: trap, abort, spin, take all memory, recurse, sleep, flood the host with
-/// calls, answer nonsense that says "unhealthy at once", return a fault, hoard memory and say that all is well.
+/// Faults that the plugin can produce: trap, abort, spin, exhaust memory, recurse, sleep, flood the host with
+/// calls, return an invalid "unhealthy at once" verdict, return a fault, leak memory while passing.
 const WRONG: &[u8] = b"tasmrzfnih";
 
-/// What a plugin that is thrown away and made again may leave behind, in bytes.
+/// Allowed memory growth from discarding and recreating plugin instances, in bytes.
 const GROWTH: u64 = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -36,11 +36,11 @@ enum Season {
     Calm,
 }
 
-/// What all targets of the plugin share.
+/// State shared by all targets of the plugin.
 struct Weather {
     season: AtomicU8,
     random: AtomicU64,
-    /// how often something wrong was told
+    /// number of faults injected
     wrong: AtomicU64,
 }
 
@@ -49,7 +49,7 @@ impl Weather {
         self.season.store(season as u8, Ordering::Relaxed);
     }
 
-    /// The next word: any numbers will do.
+    /// Returns the next command. The quality of the random numbers is irrelevant.
     fn word(&self) -> u8 {
         let number = self.random.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
         let number = (number ^ (number >> 31)).wrapping_mul(0x94d0_49bb_1331_11eb) >> 33;
@@ -64,21 +64,21 @@ impl Weather {
     }
 }
 
-/// A target that tells whoever connects what to do. Ends with the test's process.
+/// Starts a target that sends a command on each connection. It runs until the test process exits.
 fn wild(weather: &Arc<Weather>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("bound").port();
     let weather = weather.clone();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
-            // whoever flees from a flood is not there any more
+            // The plugin may already have disconnected.
             let _ = stream.write_all(&[weather.word()]);
         }
     });
     port
 }
 
-/// A port that nobody listens on, and that nobody else is given.
+/// Reserves a port without listening on it.
 fn refusing() -> (TcpSocket, u16) {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
@@ -86,7 +86,8 @@ fn refusing() -> (TcpSocket, u16) {
     (socket, port)
 }
 
-/// A folder with the plugin in it. It may take two seconds, so that a busy machine is not taken for a slow target.
+/// Returns a directory with the plugin. Its deadline is two seconds, so that a busy machine is not mistaken
+/// for a slow target.
 fn plugins() -> TempDir {
     let folder = TempDir::with_prefix("muster-chaos-").expect("a temporary folder");
     std::fs::write(folder.path().join("CHAOS.wasm"), muster_test_guests::component("chaos"))
@@ -107,14 +108,14 @@ fn service(node: &Node, name: &str, checker: &str, ports: impl IntoIterator<Item
     }
 }
 
-/// How many instances of the service are there, and how many of them are healthy.
+/// Returns the total and healthy instance counts.
 fn health(node: &Node, service: &str) -> (usize, usize) {
     let list = node.get(format!("/nacos/v3/admin/ns/instance/list?serviceName={service}")).data();
     let all = list.as_array().cloned().unwrap_or_default();
     (all.len(), all.iter().filter(|one| one["healthy"] == true).count())
 }
 
-/// What the node says of the plugin.
+/// Returns the plugin's status.
 fn plugin(node: &Node) -> Value {
     let all = node.get("/nacos/v3/admin/muster/plugins").data();
     let found = all.as_array().and_then(|all| all.iter().find(|one| one["name"] == "CHAOS")).cloned();
@@ -132,7 +133,7 @@ fn nothing_turned(node: &Node) {
     );
 }
 
-/// Waits until the plugin is in this state, and looks at everything meanwhile.
+/// Waits until the plugin is in `state`, asserting that no instance changes health meanwhile.
 fn until(node: &Node, state: &str, deadline: Duration) {
     eventually(deadline, || {
         nothing_turned(node);
@@ -184,7 +185,7 @@ fn whatever_a_plugin_does_nothing_else_turns_and_it_recovers_by_itself() {
         weather.turn(Season::Storm);
         until(&node, "quarantined", Duration::from_secs(60));
         weather.turn(Season::Calm);
-        // half a minute, or twice that where the drizzle had put it there just before
+        // Takes 30 s, or twice that if the intermittent phase has just caused a quarantine.
         until(&node, "ready", Duration::from_secs(180));
         after.push(node.resident() >> 20);
         most = most.max(node.resident());
@@ -192,11 +193,11 @@ fn whatever_a_plugin_does_nothing_else_turns_and_it_recovers_by_itself() {
     }
 
     assert!(most <= warm + GROWTH, "memory grew from {warm} to {most} bytes");
-    let turned = node.log().lines().filter(|line| line.contains("health turned")).count();
+    let turned = node.log().lines().filter(|line| line.contains("instance health changed")).count();
     assert_eq!(turned, 0, "{}", node.log());
     let wrong = weather.wrong.load(Ordering::Relaxed);
     assert!(wrong > 20, "only {wrong} calls went wrong");
-    // and the checks were there all the time: one that goes away is seen
+    // Health checks still work: a closed target is detected.
     drop(good.pop());
     eventually(Duration::from_secs(60), || {
         let seen = health(&node, "chaos-good");

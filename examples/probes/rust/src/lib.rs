@@ -1,11 +1,12 @@
-//! `LINE-RUST`: sends a line to the instance and expects another. `examples/probes/README.md` says what it has to answer.
+//! `LINE-RUST`: sends a line to the instance and checks the response. `examples/probes/README.md` specifies
+//! the verdicts.
 
 use muster_sdk::health_check::*;
 
-/// Bytes of the answer that are looked at.
+/// Maximum number of response bytes to read.
 const MAX_ANSWER: usize = 200;
 
-/// The probe.
+/// The `LINE-RUST` health check.
 pub struct Line;
 
 impl HealthCheck for Line {
@@ -56,7 +57,7 @@ impl HealthCheck for Line {
     }
 }
 
-/// The first line of the answer, or what the lack of one means.
+/// Returns the first line of the response, or the verdict if there is no response.
 fn ask(line: &str, timeout: Option<Duration>, net: &impl Net) -> Result<String, Verdict> {
     let mut connection = net.connect(timeout).map_err(not_connected)?;
     if !line.is_empty() {
@@ -94,7 +95,7 @@ fn broken(error: std::io::Error) -> Verdict {
     }
 }
 
-/// Up to the end of the line; what is not printable ASCII becomes `?`.
+/// Returns the first line, with bytes that are not printable ASCII replaced by `?`.
 fn first_line(bytes: &[u8]) -> String {
     let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let line = line.strip_suffix(b"\r").unwrap_or(line);

@@ -1,8 +1,7 @@
-//! Bindings for C and Go, and components out of core modules.
+//! Generates C and Go bindings, and wraps core modules as components.
 //!
-//! These are the commands `wit-bindgen c`, `wit-bindgen go`, `wasm-tools component embed` and `component new`, made of
-//! the libraries that those programs are made of. Installing the programs gives the same and takes eight times as long:
-//! they can do much more.
+//! Equivalent to `wit-bindgen c`, `wit-bindgen go`, `wasm-tools component embed` and `component new`, using
+//! the same libraries. Installing the full tools takes eight times as long.
 
 use anyhow::{Context, bail};
 use std::fs;
@@ -65,10 +64,10 @@ fn bindings(
     Ok(())
 }
 
-/// A component out of a module that carries the world it was made for.
+/// Encodes a module with embedded world metadata as a component.
 fn new(module: &[u8], component: &str) -> anyhow::Result<()> {
     let mut encoder = ComponentEncoder::default();
-    // the adapter is left out again when the module does not import from it
+    // The encoder drops the adapter if the module does not import from it.
     let bytes = encoder.validate(true).module(module)?.adapter(WASI, ADAPTER)?.encode()?;
     fs::write(component, bytes).with_context(|| component.to_owned())
 }

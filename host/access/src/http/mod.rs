@@ -1,5 +1,5 @@
-//! What HTTP answers of it: logging in, and users, roles and permissions as Nacos's API has them; keys, checks and the record of
-//! changes, for which Nacos has no words.
+//! HTTP API for access control: Nacos's login, user, role and permission routes, and Muster's API keys,
+//! permission checks and audit log.
 
 mod nacos;
 mod own;
@@ -10,7 +10,6 @@ use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{Table, codes};
 use std::sync::Arc;
 
-/// A request to one of these routes.
 type Call<'a> = muster_protocols::http::Call<'a, Access>;
 
 /// All users. Roles, permissions and keys need a permission for this: whoever changes them can grant anything to anybody.
@@ -20,7 +19,7 @@ const fn user_place(name: &str) -> Place<'_> {
     Place::own(Thing::Users, name)
 }
 
-/// Adds all routes.
+/// Registers all access control routes.
 pub fn routes(table: &mut Table, access: &Arc<Access>) {
     nacos::routes(&mut table.of(access, Thing::Users));
     own::routes(&mut table.of(access, Thing::Users));

@@ -58,7 +58,7 @@ pub(super) fn routes(table: &mut Routes<'_, Access>) {
     table.read(V3, GET, "/v3/auth/permission/list", Run::Now(permissions));
 }
 
-/// `data` in the envelope of the generation.
+/// Wraps `data` in the envelope of the request's API version.
 fn data<T: Serialize + ?Sized>(call: &Call<'_>, data: &T) -> Outcome {
     if call.version == Version::V1 { reply::rest(data) } else { reply::data(data) }
 }
@@ -67,7 +67,7 @@ fn from(call: &Call<'_>) -> IpAddr {
     call.client().parse().unwrap_or(call.peer.ip())
 }
 
-/// A login as SDKs read it: the length of its life has to be a number.
+/// Login response. SDKs require `tokenTtl` to be a number.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct LoggedIn<'a> {
@@ -75,7 +75,7 @@ struct LoggedIn<'a> {
     token_ttl: u64,
     global_admin: bool,
     username: &'a str,
-    /// only where the login failed and nobody has to log in: the token is worth nothing then
+    /// Set if the login failed but clients need none. The token then grants nothing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     anonymous: bool,
 }
@@ -90,8 +90,8 @@ impl LoggedIn<'_> {
     }
 }
 
-/// Where clients need no login, one that fails is answered all the same: some SDKs do not start otherwise, with a name and a
-/// password that nobody ever asked for. What they get opens nothing.
+/// Handles a login. If clients need none, a failed login gets a dummy token, because some SDKs would
+/// otherwise refuse to start with unused credentials.
 async fn login(call: &Call<'_>) -> Outcome {
     let name = call.params.credential("username").map(str::trim).unwrap_or_default();
     let password = call.params.credential("password").unwrap_or_default();
@@ -112,7 +112,7 @@ async fn login(call: &Call<'_>) -> Outcome {
             Ok(reply::text(StatusCode::TOO_MANY_REQUESTS, text))
         }
         Err(_) if !call.app.asks_clients() => {
-            // drawn, and signed by nobody
+            // Random and unsigned.
             let logged_in = LoggedIn {
                 access_token: &format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::drawn()),
                 token_ttl: ANONYMOUS_TOKEN_SECONDS,
@@ -126,7 +126,8 @@ async fn login(call: &Call<'_>) -> Outcome {
     }
 }
 
-/// Whoever can read a file of a member makes the first administrator, once for the whole cluster; never who comes first (A-037).
+/// Creates the first administrator, once per cluster. Requires the bootstrap token rather than trusting the
+/// first caller (A-037).
 async fn create_first(call: &Call<'_>) -> Outcome {
     let taken = || {
         let text = "have admin user cannot use it";
@@ -141,8 +142,8 @@ async fn create_first(call: &Call<'_>) -> Outcome {
     let token = call.params.credential("bootstrapToken").or_else(|| call.header("bootstrap-token"));
     if !token.is_some_and(|token| call.app.is_first_token(token)) {
         let text = format!(
-            "the first administrator is made by who can read a file of the node: run `muster access first` on its machine, or send \
-             the text of its {} as bootstrapToken",
+            "creating the first administrator requires the bootstrap token: run `muster access \
+             bootstrap` on the node's machine, or send the content of its {} as bootstrapToken",
             crate::files::FIRST
         );
         return Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text));
@@ -178,7 +179,7 @@ async fn create_user(call: &Call<'_>) -> Outcome {
     let name = call.params.required("username")?;
     call.allow(user_place(name.trim()))?;
     if name == FIRST && !call.app.is_administrated() {
-        let text = "'nacos' is the first administrator: `muster access first` creates it";
+        let text = "'nacos' is reserved for the first administrator: create it with `muster access bootstrap`";
         return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
     }
     call.app.create_user(name, password(call, "password")?).await?;
@@ -192,13 +193,13 @@ async fn delete_user(call: &Call<'_>) -> Outcome {
     data(call, "delete user ok!")
 }
 
-/// One's own, or anybody's for who may change users (A-029).
+/// Sets the caller's own password, or any password given write permission on users (A-029).
 async fn set_password(call: &Call<'_>) -> Outcome {
     let name = call.params.required("username")?;
     let is_own = call.who.account.as_ref().is_some_and(|account| *account.name == *name);
     if !is_own {
         call.allow_to(Action::Write, user_place(name))?;
-        // whoever chooses the password of an administrator is one
+        // Setting an administrator's password would be a privilege escalation.
         let is_administrator = call.app.0.known.user(name).is_some_and(|known| known.account.all);
         if is_administrator && !call.who.is_administrator() {
             return Err(Denied::Forbidden.into());
@@ -218,7 +219,7 @@ async fn change_password(call: &Call<'_>) -> Outcome {
     data(call, "Update password success")
 }
 
-/// A page as Nacos writes it.
+/// A page in Nacos's format.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Page<'a, T> {
@@ -239,7 +240,7 @@ fn paged<T: Serialize>(call: &Call<'_>, all: &[T]) -> Outcome {
     if call.version == Version::V1 { reply::json(&shown) } else { reply::data(&shown) }
 }
 
-/// How a list is searched by the parameter `name`: exactly, or with `*` for anything where `search=blur`.
+/// Returns the filter in parameter `name`: exact, or with `*` wildcards if `search=blur`.
 fn pattern(call: &Call<'_>, name: &str) -> Pattern {
     let text = call.params.or(name, "");
     if call.params.get("search") == Some("blur") { Pattern::wild(text) } else { Pattern::exact(text) }
@@ -248,7 +249,7 @@ fn pattern(call: &Call<'_>, name: &str) -> Pattern {
 #[derive(Serialize)]
 struct ShownUser {
     username: Box<str>,
-    /// always blank: hashes are nobody's business (A-034)
+    /// Always empty: hashes are never exposed (A-034).
     password: &'static str,
 }
 
@@ -272,7 +273,7 @@ fn users(call: &Call<'_>) -> Outcome {
     paged(call, &all.map(|username| ShownUser { username, password: "" }).collect::<Vec<_>>())
 }
 
-/// Names that hold a text.
+/// Responds with the names that contain the value of `parameter`.
 fn holding(call: &Call<'_>, parameter: &str, names: impl Iterator<Item = String>) -> Result<Reply, ApiError> {
     let wanted = call.params.or(parameter, "");
     let found: Vec<String> = names.filter(|name| name.contains(wanted)).collect();
@@ -302,7 +303,7 @@ fn roles(call: &Call<'_>) -> Outcome {
     paged(call, &all.filter(|shown| user.matches(&shown.username)).collect::<Vec<_>>())
 }
 
-/// Administrators are appointed by administrators with an API of its own, not by way of roles (A-030).
+/// Rejects the administrator role, which has its own API for administrators only (A-030).
 fn is_ordinary(role: &str, done: &str) -> Result<(), ApiError> {
     if role == ADMINISTRATOR {
         let text = format!("role '{ADMINISTRATOR}' is not permitted to {done}!");
@@ -348,7 +349,7 @@ struct ShownPermission {
     action: &'static str,
 }
 
-/// The list; of v1, without `search`, whether there is that one.
+/// Lists permissions. On v1 without `search`, checks for one permission instead.
 fn permissions(call: &Call<'_>) -> Outcome {
     if call.version == Version::V1
         && call.params.get("search").is_none()
@@ -368,7 +369,7 @@ fn permissions(call: &Call<'_>) -> Outcome {
     paged(call, &all.collect::<Vec<_>>())
 }
 
-/// Whether a role has a permission already (A-036).
+/// Reports whether a role already has a permission (A-036).
 fn is_permitted(call: &Call<'_>) -> Outcome {
     let (role, permission) = permission(call)?;
     let roles = visible_roles(call);

@@ -1,4 +1,4 @@
-//! `/v3/admin/muster/access` and `/v3/admin/muster/audit`: what Nacos has no words for.
+//! `/v3/admin/muster/access` and `/v3/admin/muster/audit`: routes without a Nacos equivalent.
 
 use super::{ALL_USERS, Access, Call, user_place};
 use crate::known::KEY;
@@ -18,9 +18,8 @@ use std::collections::BTreeSet;
 
 const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 
-/// Entries of the record in one answer.
+/// Maximum number of audit log entries in one response.
 const MOST_ENTRIES: usize = 1_000;
-/// Milliseconds of a day.
 const DAY: u64 = 24 * 3_600 * 1_000;
 
 pub(super) fn routes(table: &mut Routes<'_, Access>) {
@@ -37,10 +36,11 @@ pub(super) fn routes(table: &mut Routes<'_, Access>) {
     table.on(Thing::Audit).read(V3, GET, "/v3/admin/muster/audit", later!(audit));
 }
 
-/// Where the files are that commands on this machine use. Only the user of the node can read them, so that their names may be known.
+/// Returns the paths of the credential files for the local CLI. The paths are not secret, as only the node's
+/// OS user can read the files.
 fn file(call: &Call<'_>) -> Outcome {
     if !call.is_local() {
-        let text = "this is for commands on the machine of the node";
+        let text = "this route is only available on the node's own machine";
         return Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text));
     }
     let path = |name: &str| {
@@ -51,7 +51,7 @@ fn file(call: &Call<'_>) -> Outcome {
     reply::data(&json!({ "key": key, "first": if call.app.is_administrated() { None } else { Some(first) } }))
 }
 
-/// Which right each route and each gRPC request needs, for who writes permissions.
+/// Lists the permission that each route and gRPC request requires.
 fn rights(call: &Call<'_>) -> Outcome {
     let row = |method: &str, path: &str, right: Right| json!({"method": method, "path": path, "right": right.to_string()});
     let routes = call.router.declared().map(|(method, path, right)| row(method, path, right));
@@ -60,22 +60,23 @@ fn rights(call: &Call<'_>) -> Outcome {
     reply::data(&routes.chain(requests).collect::<Vec<Value>>())
 }
 
-/// Who asks.
+/// Returns the caller's identity.
 fn me(call: &Call<'_>) -> Outcome {
     reply::data(&json!({ "name": call.who.name(), "administrator": call.who.is_administrator() }))
 }
 
-/// Whether a user may do something, and which permission says so.
+/// Checks whether a user may perform an action, and reports the deciding permission.
 fn check(call: &Call<'_>) -> Outcome {
     let (name, resource) = (call.params.required("user")?, call.params.required("resource")?);
     let action = match call.params.required("action")? {
         "r" | "read" => Action::Read,
         "w" | "write" => Action::Write,
-        other => return Err(ApiError::illegal(format!("action is read or write, not '{other}'"))),
+        other => return Err(ApiError::illegal(format!("action must be read or write, not '{other}'"))),
     };
     let place = Place::parse(resource).ok_or_else(|| {
         ApiError::illegal(format!(
-            "'{resource}' is no place: write NAMESPACE:GROUP:config/NAME, NAMESPACE:GROUP:naming/NAME, or such as plugins/NAME"
+            "invalid resource '{resource}': expected NAMESPACE:GROUP:config/NAME, \
+             NAMESPACE:GROUP:naming/NAME, or a path such as plugins/NAME"
         ))
     })?;
     call.allow(if name.starts_with(KEY) { ALL_USERS } else { user_place(name) })?;
@@ -84,7 +85,7 @@ fn check(call: &Call<'_>) -> Outcome {
         if name.strip_prefix(KEY).is_some_and(|key| known.keys().contains_key(key)) {
             return reply::data(&json!({"allowed": false, "why": format!("{name} has expired"), "by": null}));
         }
-        let text = format!("there is no user {name}; keys are written key:NAME");
+        let text = format!("user {name} not found; for an API key, use key:NAME");
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     };
     let who = call.app.who(account, None);
@@ -97,22 +98,22 @@ fn check(call: &Call<'_>) -> Outcome {
         Some(Grant::Everybody) if who.anybody.with_logins_required().may(action, place.thing) => {
             ("everybody may: there is no administrator yet".into(), None)
         }
-        Some(Grant::Everybody) => ("everybody may: access.clients is \"open\"".into(), None),
-        None => (format!("no permission of {name} names it"), None),
+        Some(Grant::Everybody) => ("no login is required: access.clients is \"open\"".into(), None),
+        None => (format!("{name} has no matching permission"), None),
     };
     reply::data(&json!({"allowed": grant.is_some(), "why": why, "by": by}))
 }
 
-/// Makes a user an administrator, or one no more.
+/// Promotes a user to administrator, or demotes one.
 async fn appoint(call: &Call<'_>, is_appointed: bool) -> Outcome {
-    // who may change users could make himself everything otherwise
+    // Write permission on users would otherwise allow privilege escalation.
     if !call.who.is_administrator() {
         return Err(Denied::Forbidden.into());
     }
     let name = call.params.required("username")?;
     if is_appointed {
         if !call.app.is_administrated() {
-            let text = "the first administrator is made by `muster access first`";
+            let text = "create the first administrator with `muster access bootstrap`";
             return Err(ApiError::illegal(text));
         }
         call.app.bind(ADMINISTRATOR, name).await?;
@@ -136,7 +137,7 @@ fn keys(call: &Call<'_>) -> Outcome {
     reply::data(&shown.collect::<Vec<Value>>())
 }
 
-/// Answers the key, which is shown this once. `permissions` are separated by commas: `dev:*:*=r,node/*=r`.
+/// Creates an API key and returns it, this once only. `permissions` is comma-separated: `dev:*:*=r,node/*=r`.
 async fn create_key(call: &Call<'_>) -> Outcome {
     call.allow(ALL_USERS)?;
     let list = call.params.required("permissions")?;
@@ -155,12 +156,12 @@ async fn create_key(call: &Call<'_>) -> Outcome {
     reply::data(&json!({ "key": key, "until": until }))
 }
 
-/// Nobody gives what he does not have.
+/// Prevents privilege escalation through API keys.
 fn may_give(call: &Call<'_>, permission: &Permission) -> Result<(), ApiError> {
     if call.who.is_administrator() {
         return Ok(());
     }
-    let text = format!("only an administrator makes keys, such as one for {permission}");
+    let text = format!("only an administrator can create an API key for {permission}");
     Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
 }
 
@@ -170,8 +171,8 @@ async fn delete_key(call: &Call<'_>) -> Outcome {
     Ok(reply::data_ok())
 }
 
-/// The record of changes, or with `of=health` that of turns of health, newest first. `before` is the number of an entry: those before it
-/// are answered.
+/// Returns audit log entries, or health transitions with `of=health`, newest first. `before` is an exclusive
+/// upper bound on the entry number.
 async fn audit(call: &Call<'_>) -> Outcome {
     let before = call.params.number("before")?.unwrap_or(u64::MAX);
     let size = call.params.number("size")?.unwrap_or(100).min(MOST_ENTRIES);
@@ -179,7 +180,7 @@ async fn audit(call: &Call<'_>) -> Outcome {
         None | Some("changes") => Book::Changes,
         Some("health") => Book::Health,
         Some(other) => {
-            let text = format!("there is no record of {other:?}: of=changes (the default) or of=health");
+            let text = format!("unknown log {other:?}: use of=changes (the default) or of=health");
             return Err(ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, text));
         }
     };

@@ -1,4 +1,4 @@
-//! `muster audit`: the record of changes.
+//! `muster audit`: prints the audit log.
 
 use super::{done, form};
 use crate::config::output::{Output, date};
@@ -7,21 +7,21 @@ use crate::{Failure, exit, print_line};
 use http::Method;
 use serde_json::Value;
 
-/// Entries that are asked for at a time.
+/// Number of entries per request.
 const PAGE: usize = 500;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Audit {
-    /// How many entries, the newest first
+    /// Number of entries to show, newest first
     #[arg(long, short = 'n', default_value_t = 50)]
     last: usize,
-    /// Only what this user did; of a key key:NAME
+    /// Show only changes by this user, or by key:NAME
     #[arg(long = "actor", alias = "by", value_name = "NAME")]
     by: Option<String>,
-    /// Only what holds this text, such as the name of a service
+    /// Show only entries that contain this text, such as a service name
     #[arg(long = "target", alias = "about", value_name = "TEXT")]
     about: Option<String>,
-    /// How the health of instances turned, and why, instead of what people and plugins changed
+    /// Show health transitions and their causes instead of changes by users and plugins
     #[arg(long)]
     health: bool,
     #[command(flatten)]
@@ -95,7 +95,7 @@ fn shown(entry: &Value) -> String {
     lines.join("\n")
 }
 
-/// The value of a field; times are dates.
+/// Formats a field value; timestamps are shown as dates.
 fn told(name: &Value, value: &Value) -> String {
     let text = value.as_str().unwrap_or_default();
     let is_time = name == "created" || name == "until";

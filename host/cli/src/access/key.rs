@@ -9,31 +9,32 @@ use serde_json::Value;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List keys, what they may do, and when they end
+    /// List keys with their permissions and expiry dates
     List {
         #[command(flatten)]
         server: Server,
         #[command(flatten)]
         output: Output,
     },
-    /// Make a key, and print it: it is shown this once
+    /// Create a key and print it; it is shown only once
     ///
-    /// A program sends it as a token: `Authorization: Bearer KEY`. Example: muster access key add exporter --allow 'node/*=r'
+    /// Clients send it as a token: `Authorization: Bearer KEY`. Example: muster access key add exporter
+    /// --allow 'node/*=r'
     Add {
-        /// What it is for
+        /// Name of the key
         name: String,
-        /// What it may do, such as 'dev:*:config/*=r'; once for each
+        /// Permission to grant, such as 'dev:*:config/*=r'; may be repeated
         #[arg(long, value_name = "RESOURCE=ACTION", required = true)]
         allow: Vec<String>,
-        /// When it ends
+        /// Number of days until the key expires
         #[arg(long, default_value_t = 365)]
         days: u32,
         #[command(flatten)]
         server: Server,
     },
-    /// Remove a key: it ends at once
+    /// Remove a key, revoking it immediately
     Remove {
-        /// Its name
+        /// Name of the key
         name: String,
         #[command(flatten)]
         server: Server,
@@ -50,7 +51,7 @@ impl Command {
                 let made = form(&server, Method::POST, "/v3/admin/muster/access/key", &fields).await?;
                 print_line(made["key"].as_str().unwrap_or_default());
                 eprint_line(&format!(
-                    "keep it well: nobody can show it again. It ends on {}",
+                    "Store this key securely: it cannot be shown again. It expires on {}",
                     date(&made["until"])
                 ));
                 Ok(())
@@ -79,7 +80,7 @@ async fn list(server: &Server, output: Output) -> Result<(), String> {
             let until = if key["until"].is_null() { "never".into() } else { date(&key["until"]) };
             vec![key["name"].as_str().unwrap_or_default().to_owned(), allowed(key), until]
         };
-        rows(["KEY", "MAY", "ENDS"], found.as_array().into_iter().flatten().map(shown));
+        rows(["KEY", "PERMISSIONS", "EXPIRES"], found.as_array().into_iter().flatten().map(shown));
     }
     Ok(())
 }

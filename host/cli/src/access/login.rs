@@ -1,4 +1,4 @@
-//! Logging in, and the first administrator.
+//! Login, logout and bootstrap of the first administrator.
 
 use super::{done, form};
 use crate::identity::{self, FILE, password};
@@ -12,7 +12,7 @@ const LOGIN: &str = "/v3/auth/user/login";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Login {
-    /// Your name
+    /// User name
     #[arg(value_name = "USER", default_value = muster_access::FIRST)]
     user: String,
     #[command(flatten)]
@@ -22,21 +22,21 @@ pub(crate) struct Login {
 pub(crate) fn log_in(login: &Login) -> Result<u8, Failure> {
     done(async {
         let Login { user, server } = login;
-        let secret = password(&format!("password of {user}: "))?;
+        let secret = password(&format!("password for {user}: "))?;
         let token = token(server, user, secret.reveal()).await?;
         let path = identity::keep(&server.url, user, &token)?;
-        server.print(&format!("logged in as {user}; the login is kept in {}", path.display()));
+        server.print(&format!("logged in as {user}; the token is stored in {}", path.display()));
         Ok(exit::OK)
     })
 }
 
 async fn token(server: &Server, user: &str, password: &str) -> Result<String, String> {
     let answer = server.log_in(LOGIN, &[("username", user), ("password", password)]).await?;
-    // where nobody has to log in, a node lets SDKs in with any password
+    // With authentication disabled, a node accepts any password so that SDKs can connect.
     if answer["anonymous"] == true {
         return Err(format!("{}: wrong user or password", server.url));
     }
-    answer["accessToken"].as_str().map(str::to_owned).ok_or_else(|| "the node answers no token".to_owned())
+    answer["accessToken"].as_str().map(str::to_owned).ok_or_else(|| "the node returned no token".to_owned())
 }
 
 #[derive(Debug, clap::Args)]
@@ -49,19 +49,19 @@ pub(crate) fn log_out(logout: &Logout) -> Result<u8, Failure> {
     let forgotten = identity::forget(&logout.server.url).map_err(|why| Failure::new(exit::FAILED, why))?;
     match forgotten {
         Some(user) => {
-            print_line(&format!("the login of {user} is forgotten here; it ends when its time is over"))
+            print_line(&format!("removed the stored token of {user}; it stays valid until it expires"))
         }
-        None => print_line("there was no login for this node"),
+        None => print_line("not logged in to this node"),
     }
     Ok(exit::OK)
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct First {
-    /// The name of the administrator
+    /// User name of the administrator
     #[arg(value_name = "USER", default_value = muster_access::FIRST)]
     user: String,
-    /// A file with the text of the node's first-administrator.token
+    /// File with the content of the node's first-administrator.token
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     #[command(flatten)]
@@ -76,14 +76,15 @@ impl First {
             None => of_node(&server).await?,
         };
         let token = std::fs::read(&path)
-            .map_err(|error| format!("{}: {error}; run this as the user of the node", path.display()))?;
+            .map_err(|error| format!("{}: {error}; run this command as the user that runs the node", path.display()))?;
         let token = String::from_utf8_lossy(&unmarked(&token)).into_owned();
-        let secret = password(&format!("a password for {user}: "))?;
+        let secret = password(&format!("new password for {user}: "))?;
         let fields =
             [("username", user.as_str()), ("password", secret.reveal()), ("bootstrapToken", token.trim())];
         let created = form(&server, Method::POST, "/v3/auth/user/admin", &fields).await?;
         server.print(&format!(
-            "{user} administers this cluster now; from here on that needs a login: `muster login {user}`"
+            "{user} is now the administrator of this cluster. Administration now requires a login: \
+             `muster login {user}`"
         ));
         for (field, kind) in [("users", "user"), ("keys", "key")] {
             if let Some(names) = created["existing"][field].as_array().filter(|names| !names.is_empty()) {
@@ -99,13 +100,13 @@ impl First {
     }
 }
 
-/// The file that the node names. Only one of that name is read.
+/// Asks the node for the path of its bootstrap token. Rejects any other file name.
 async fn of_node(server: &Server) -> Result<PathBuf, String> {
     let files = form(server, Method::GET, FILE, &[]).await?;
     let path = files["first"].as_str().map(Path::new);
-    let path = path.ok_or("this cluster has an administrator already: `muster login`")?;
+    let path = path.ok_or("this cluster already has an administrator; use `muster login`")?;
     match path.file_name() {
         Some(name) if name == muster_access::files::FIRST => Ok(path.to_owned()),
-        _ => Err("the node names no file of its own".into()),
+        _ => Err("the node returned an unexpected token file path".into()),
     }
 }

@@ -1,4 +1,4 @@
-//! `muster access`, `muster login` and `muster audit`: who may do what, and who did it.
+//! `muster access`, `muster login` and `muster audit`: access control and the audit log.
 
 mod audit;
 mod key;
@@ -19,54 +19,54 @@ use serde_json::Value;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Create the first administrator, once for the whole cluster
+    /// Create the first administrator, once per cluster
     ///
-    /// On the machine of a member, as the user that the node runs as: the node names a file that only that user can read, and its
-    /// text is the proof. From elsewhere, save the text of that file and name it with --token-file.
+    /// Run this on a member's machine as the user that runs the node: it authenticates with a token file that
+    /// only that user can read. From another machine, copy that file and pass it with --token-file.
     #[command(alias = "first")]
     Bootstrap(login::First),
-    /// Say who you are to the node, and whether you administer
+    /// Show the current principal and whether it is an administrator
     Whoami {
         #[command(flatten)]
         server: Server,
     },
-    /// Say whether somebody may do something, and which permission decides
+    /// Check whether a principal may perform an action, and show the deciding permission
     ///
     /// Example: muster access check dana write dev:DEFAULT_GROUP:config/app.yaml
     Check {
-        /// The user, or key:NAME
+        /// User name, or key:NAME
         user: String,
         /// read or write
         action: String,
-        /// NAMESPACE:GROUP:config/NAME, NAMESPACE:GROUP:naming/NAME, or such as plugins/NAME
+        /// NAMESPACE:GROUP:config/NAME, NAMESPACE:GROUP:naming/NAME, or another resource such as plugins/NAME
         resource: String,
         #[command(flatten)]
         server: Server,
     },
-    /// List every request that a node answers, with the right that it needs
+    /// List all API requests with the permission that each requires
     #[command(alias = "rights")]
     Permissions {
-        /// Only those with this text in them, such as config
+        /// Show only lines that contain this text, such as config
         text: Option<String>,
     },
-    /// People who log in
+    /// Manage users
     User {
         #[command(subcommand)]
         command: user::Command,
     },
-    /// What users may do
+    /// Manage roles and their permissions
     Role {
         #[command(subcommand)]
         command: role::Command,
     },
-    /// Keys for machines, such as CI and exporters
+    /// Manage API keys for machines, such as CI jobs and exporters
     Key {
         #[command(subcommand)]
         command: key::Command,
     },
 }
 
-/// What a node answers to a form.
+/// Sends a form and returns the response data.
 async fn form(server: &Server, method: Method, path: &str, fields: &[(&str, &str)]) -> Result<Value, String> {
     let form = Serializer::new(String::new()).extend_pairs(fields).finish();
     server.send_form(method, path, form).await
@@ -82,8 +82,8 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
             Command::Bootstrap(first) => first.run().await?,
             Command::Whoami { server } => {
                 let me = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
-                let name = me["name"].as_str().unwrap_or("nobody in particular");
-                let what = if me["administrator"] == true { ", who administers" } else { "" };
+                let name = me["name"].as_str().unwrap_or("anonymous");
+                let what = if me["administrator"] == true { " (administrator)" } else { "" };
                 server.print(&format!("{name}{what}"));
             }
             Command::Check { user, action, resource, server } => {

@@ -12,25 +12,25 @@ const PERMISSION: &str = "/v3/auth/permission";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List what each role may do
+    /// List the permissions of each role
     List {
         #[command(flatten)]
         server: Server,
         #[command(flatten)]
         output: Output,
     },
-    /// Give a role to a user; it begins with the first who has it
+    /// Assign a role to a user, creating the role if needed
     #[command(alias = "give")]
     Assign(Bound),
-    /// Take a role from a user
+    /// Remove a role from a user
     #[command(alias = "take")]
     Unassign(Bound),
-    /// Let a role do something
+    /// Grant a permission to a role
     ///
-    /// Example: muster access role allow readers 'dev:*:*' r
+    /// Example: muster access role grant readers 'dev:*:*' r
     #[command(alias = "allow")]
     Grant(Permission),
-    /// Let it do so no more
+    /// Revoke a permission from a role
     #[command(alias = "deny")]
     Revoke(Permission),
 }
@@ -46,8 +46,8 @@ pub(crate) struct Bound {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Permission {
     role: String,
-    /// NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME, in which * stands for anything, such as 'dev:*:*'; or one of
-    /// plugins/*, members/*, users/*, namespaces/*, node/*, backups/*, audit/*
+    /// NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME, with * as a wildcard, such as 'dev:*:*';
+    /// or one of plugins/*, members/*, users/*, namespaces/*, node/*, backups/*, audit/*
     resource: String,
     /// r, w or rw
     action: String,
@@ -59,10 +59,10 @@ impl Command {
     pub(super) async fn run(self) -> Result<(), String> {
         match self {
             Self::List { server, output } => list(&server, output).await,
-            Self::Assign(bound) => bind(bound, Method::POST, "given to").await,
-            Self::Unassign(bound) => bind(bound, Method::DELETE, "taken from").await,
-            Self::Grant(permission) => permit(permission, Method::POST, "may now").await,
-            Self::Revoke(permission) => permit(permission, Method::DELETE, "may no more").await,
+            Self::Assign(bound) => bind(bound, Method::POST, "assigned to").await,
+            Self::Unassign(bound) => bind(bound, Method::DELETE, "unassigned from").await,
+            Self::Grant(permission) => permit(permission, Method::POST, "granted").await,
+            Self::Revoke(permission) => permit(permission, Method::DELETE, "revoked").await,
         }
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 const USER: &str = "/v3/auth/user";
 const APPOINTED: &str = "/v3/admin/muster/access/administrator";
-/// More than any cluster has.
+/// A page size large enough for any cluster.
 const ALL: (&str, &str) = ("pageSize", "1000000");
 
 #[derive(Debug, clap::Subcommand)]
@@ -23,23 +23,23 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Create a user; the password is asked for, or read from standard input
+    /// Create a user; prompts for the password or reads it from standard input
     Add(Named),
-    /// Remove a user: his logins end at once
+    /// Remove a user, invalidating their tokens immediately
     Remove(Named),
-    /// Give a user another password: his logins end at once
+    /// Change a user's password, invalidating their tokens immediately
     Password(Named),
-    /// Let a user administer the cluster
+    /// Make a user an administrator
     #[command(alias = "appoint")]
     Promote(Named),
-    /// Let him do so no more
+    /// Remove a user's administrator privileges
     #[command(alias = "dismiss")]
     Demote(Named),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Named {
-    /// The user
+    /// User name
     name: String,
     #[command(flatten)]
     server: Server,
@@ -50,12 +50,12 @@ impl Command {
         let (named, method, path, said) = match self {
             Self::List { server, output } => return list(&server, output).await,
             Self::Add(named) => {
-                (named, Method::POST, USER, "created; `muster access role give` lets him do something")
+                (named, Method::POST, USER, "created; assign a role with `muster access role assign`")
             }
-            Self::Password(named) => (named, Method::PUT, USER, "has another password"),
+            Self::Password(named) => (named, Method::PUT, USER, "password changed"),
             Self::Remove(named) => (named, Method::DELETE, USER, "removed"),
-            Self::Promote(named) => (named, Method::POST, APPOINTED, "administers this cluster now"),
-            Self::Demote(named) => (named, Method::DELETE, APPOINTED, "administers it no more"),
+            Self::Promote(named) => (named, Method::POST, APPOINTED, "promoted to administrator"),
+            Self::Demote(named) => (named, Method::DELETE, APPOINTED, "no longer an administrator"),
         };
         let Named { name, server } = named;
         let field = match (&method, path) {
@@ -63,7 +63,7 @@ impl Command {
             (&Method::PUT, USER) => Some("newPassword"),
             _ => None,
         };
-        let secret = field.map(|_| password(&format!("a password for {name}: "))).transpose()?;
+        let secret = field.map(|_| password(&format!("new password for {name}: "))).transpose()?;
         let mut fields = vec![("username", name.as_str())];
         fields.extend(field.zip(secret.as_ref().map(|secret| secret.reveal())));
         form(&server, method, path, &fields).await?;

@@ -1,4 +1,4 @@
-//! Archives of configurations.
+//! Export and import of configuration archives.
 
 use super::{PATH, Place, encoded, namespace, read_bytes};
 use crate::{eprint_line, print_line};
@@ -9,31 +9,31 @@ use serde_json::Value;
 use std::io::{BufReader, Write};
 use std::path::PathBuf;
 
-/// What is exported.
+/// Arguments of `config export`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Export {
     #[command(flatten)]
     place: Place,
-    /// Where to: a zip archive
+    /// Zip archive to write
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Which ones; * stands for anything
+    /// Data IDs to export; * is a wildcard
     #[arg(value_name = "PATTERN", default_value = "*")]
     pattern: String,
 }
 
-/// What is imported.
+/// Arguments of `config import`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Import {
     #[command(flatten)]
     place: Place,
-    /// A zip archive; - is standard input
+    /// Zip archive to read; - is standard input
     #[arg(value_name = "FILE|-")]
     file: PathBuf,
-    /// What becomes of a configuration that is there already: abort (it ends the import), skip or overwrite
+    /// Action for a configuration that already exists: abort (stops the import), skip or overwrite
     #[arg(long, default_value = "abort")]
     policy: Policy,
-    /// Only say what would be done
+    /// Show what would be done without changing anything
     #[arg(long)]
     dry_run: bool,
     /// Import even if the namespace does not exist yet
@@ -41,7 +41,7 @@ pub(crate) struct Import {
     create_namespace: bool,
 }
 
-/// The file is there when all is in it.
+/// Exports to a file, which appears only once it is complete.
 pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<(), String> {
     let group = place.group.as_deref().unwrap_or_default();
     let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &place.namespace)];
@@ -52,11 +52,11 @@ pub(super) async fn export(Export { place, file, pattern }: Export) -> Result<()
     let mut take = |piece: &[u8]| new.write_all(piece).map_err(|error| error.to_string());
     place.server.stream(&path, &mut take).await?;
     let count = archive::count(BufReader::new(new.as_file()))
-        .map_err(|error| format!("the archive ends too early ({error}): see the log of the node"))?;
+        .map_err(|error| format!("the archive is truncated ({error}): see the node's log"))?;
     if count == 0 {
         let id = &place.namespace;
         return Err(match namespace::check(&place).await? {
-            Some(false) => format!("there is no such namespace: {id}. Nothing was exported"),
+            Some(false) => format!("namespace {id} does not exist. Nothing was exported"),
             _ => format!("no configuration in namespace {id} matches. Nothing was exported"),
         });
     }
@@ -71,7 +71,7 @@ pub(super) async fn import(
     Import { place, file, policy, dry_run, create_namespace }: Import,
 ) -> Result<(), String> {
     if place.group.is_some() {
-        return Err("import takes the groups from the folders of the archive: leave --group out".into());
+        return Err("import takes the groups from the archive's directories: omit --group".into());
     }
     let archive = read_bytes(Some(&file))?;
     namespace::check(&place).await?;
@@ -99,7 +99,7 @@ pub(super) async fn import(
     print_report(&report, dry_run)
 }
 
-/// Prints the result of an import, and fails if it left out anything that the user did not ask to skip.
+/// Prints the result of an import. Fails if anything was omitted that the user did not ask to skip.
 fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
     let list = |key: &str| report[key].as_array().map_or(&[][..], Vec::as_slice);
     let name = |item: &Value| {
@@ -114,9 +114,9 @@ fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
     let done = if dry_run { "to publish" } else { "published" };
     print_line(&format!("{done}: {}", report["succCount"]));
     for (key, label) in [
-        ("failData", "there already"),
-        ("skipData", if is_aborted { "not reached" } else { "left as they are" }),
-        ("ignoredData", "ignored, as they are in no group"),
+        ("failData", "already exists"),
+        ("skipData", if is_aborted { "not processed" } else { "skipped" }),
+        ("ignoredData", "ignored (not in a group directory)"),
     ] {
         let names: Vec<String> = list(key).iter().map(name).collect();
         if !names.is_empty() {
@@ -124,14 +124,14 @@ fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
         }
     }
     for item in list("unrecognizedData") {
-        print_line(&format!("left out: {}", name(item)));
+        print_line(&format!("not imported: {}", name(item)));
     }
     for item in list("syntaxData") {
         let message = printable(item["message"].as_str().unwrap_or_default());
         eprint_line(&format!("muster: warning: {} has a syntax error: {message}", name(item)));
     }
     if is_aborted {
-        return Err("it ended at one that is there already: choose --policy skip or overwrite".into());
+        return Err("import aborted at a configuration that already exists: pass --policy skip or overwrite".into());
     }
     match list("unrecognizedData").len() {
         0 => Ok(()),
@@ -141,7 +141,7 @@ fn print_report(report: &Value, dry_run: bool) -> Result<(), String> {
     }
 }
 
-/// Replaces control characters: entry names come from whoever made the archive, and must not drive the terminal.
+/// Replaces control characters: entry names are untrusted and must not control the terminal.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }

@@ -1,4 +1,4 @@
-//! Two versions of a text.
+//! `muster config diff`.
 
 use super::output::raw;
 use super::{Of, list, read, text};
@@ -6,27 +6,27 @@ use crate::exit;
 use similar::TextDiff;
 use std::path::PathBuf;
 
-/// Which ones are compared.
+/// Arguments of `config diff`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Diff {
     #[command(flatten)]
     of: Of,
-    /// A record of the history; the newest one, when left out
+    /// History record to compare from [default: the newest]
     #[arg(value_name = "NUMBER", conflicts_with = "file")]
     one: Option<u64>,
-    /// Another record; the text that is there now, when left out
+    /// History record to compare to [default: the current content]
     #[arg(value_name = "NUMBER", conflicts_with = "file")]
     other: Option<u64>,
-    /// Compare the text that is there now with this file; - is standard input
+    /// Compare the current content with this file; - is standard input
     #[arg(long, value_name = "FILE|-")]
     file: Option<PathBuf>,
 }
 
-/// The text before a record's change; blank before it was created.
+/// Returns the content before change `number`, or an empty string if that change created it.
 async fn before(of: &Of, number: u64, records: &[serde_json::Value]) -> Result<String, String> {
     let id = number.to_string();
     let record = records.iter().find(|record| record["id"] == id.as_str());
-    if record.ok_or_else(|| format!("the history has no record {number} of the text for everybody"))?["opType"]
+    if record.ok_or_else(|| format!("the history has no record {number} of the formal release"))?["opType"]
         == "I"
     {
         return Ok(String::new());
@@ -39,7 +39,7 @@ pub(super) async fn run(Diff { of, one, other, file }: Diff) -> Result<u8, Strin
         (of.text().await?, read(Some(file))?, [of.name.clone(), file.display().to_string()])
     } else {
         let mut records = list::records(&of).await?;
-        // versions for some clients have a past of their own
+        // Beta releases have their own history.
         records.retain(|record| record["publishType"] == "formal");
         let newest = || records.first()?["id"].as_str()?.parse().ok();
         let one = one.or_else(newest).ok_or_else(|| format!("{} has no history", of.name))?;

@@ -1,4 +1,4 @@
-//! Many configurations, or the past of one.
+//! `muster config list`, `search` and `history`.
 
 use super::output::{Output, date, rows};
 use super::{Of, PATH, Place, encoded};
@@ -8,10 +8,11 @@ use http::Method;
 use hyper::body::Bytes;
 use serde_json::{Value, json};
 
-/// Length of a page that is asked for: the node searches anew for each. It may make them shorter.
+/// Requested page size. It is large because the node repeats the search for each page; the node may return
+/// less.
 const PAGE: usize = 25_000;
 
-/// All items of a list, page by page.
+/// Fetches every page of a list.
 async fn all(server: &Server, path: &str, fields: &[(&str, &str)]) -> Result<Vec<Value>, String> {
     let (size, mut all) = (PAGE.to_string(), Vec::new());
     for page in 1_u64.. {
@@ -59,7 +60,7 @@ pub(super) async fn list(
     Ok(())
 }
 
-/// As `grep -n` prints it.
+/// Prints matching lines in the format of `grep -n`.
 pub(super) async fn search(place: &Place, wanted: &str, output: Output) -> Result<(), String> {
     let mut lines = Vec::new();
     for item in found(place, "*", Some(wanted)).await? {
@@ -82,7 +83,7 @@ pub(super) async fn search(place: &Place, wanted: &str, output: Output) -> Resul
     Ok(())
 }
 
-/// The past of a configuration, newest first.
+/// Returns the history of a configuration, newest first.
 pub(super) async fn records(of: &Of) -> Result<Vec<Value>, String> {
     all(&of.place.server, "/history/list", &of.fields()).await
 }
@@ -101,7 +102,7 @@ pub(super) async fn history(of: &Of, output: Output) -> Result<(), String> {
         ]
     };
     if !output.print(&json!(items))? {
-        rows(["NUMBER", "DONE", "WHEN", "BY", "FROM", "MD5"], items.iter().map(shown));
+        rows(["NUMBER", "ACTION", "TIME", "USER", "SOURCE", "MD5"], items.iter().map(shown));
     }
     Ok(())
 }

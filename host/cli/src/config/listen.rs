@@ -1,4 +1,4 @@
-//! Waiting for changes, as clients do.
+//! `muster config listen`: long-polls for changes, like a client.
 
 use super::output::date;
 use super::{Of, encoded};
@@ -13,7 +13,7 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What is waited for.
+/// Arguments of `config listen`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Listen {
     #[command(flatten)]
@@ -22,25 +22,25 @@ pub(crate) struct Listen {
     /// its owner and mode, and a symbolic link is followed; a new one is for this user alone
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
-    /// End after the first change
+    /// Exit after the first change
     #[arg(long)]
     once: bool,
-    /// Print a JSON object a line, with the text
+    /// Print one JSON object per line, including the content
     #[arg(long)]
     json: bool,
 }
 
-/// From a failure to the next try.
+/// Delay before retrying a failed request.
 const AGAIN: Duration = Duration::from_secs(1);
-/// How long the node may hold the question.
+/// How long the node may hold a long poll.
 const HELD: &str = "30000";
-/// Bytes of the longest answer: it names one configuration.
+/// Maximum response size. A response names a single configuration.
 const MOST: usize = 64 << 10;
 
-/// What there is of a configuration.
+/// Current state of the configuration.
 #[derive(Default, PartialEq)]
 struct State {
-    /// blank where there is none
+    /// Empty if the configuration does not exist.
     md5: String,
     text: String,
     modified: u64,
@@ -62,7 +62,7 @@ async fn state(of: &Of) -> Result<State, String> {
     })
 }
 
-/// Returns when the text may have changed.
+/// Returns when the content may have changed.
 async fn changed(of: &Of, md5: &str) -> Result<(), String> {
     let line = [&of.name, of.group(), md5, &of.place.namespace].join("\u{2}") + "\u{1}";
     let form = encoded([("Listening-Configs", line.as_str())]);
@@ -83,8 +83,8 @@ fn write(file: &Path, text: &str) -> Result<(), String> {
     let written = super::follow_links(file).and_then(|target| AtomicFile::create(&target, PRIVATE)).and_then(
         |mut new| {
             if let Ok(old) = std::fs::metadata(file) {
-                // The application that reads it is seldom the user that runs this. Only root may give a file away, and the group
-                // may still be one of this user's.
+                // The application that reads the file usually runs as another user. Only root may change the
+                // owner, but changing the group may still succeed.
                 let _ = fchown(new.as_file(), Some(old.uid()), Some(old.gid()))
                     .or_else(|_| fchown(new.as_file(), None, Some(old.gid())));
                 new.as_file().set_permissions(old.permissions())?;
@@ -106,14 +106,14 @@ fn tell(listen: &Listen, state: &State) -> Result<(), String> {
             &json!({"name": listen.of.name, "md5": md5, "modified": modified, "text": text}).to_string(),
         );
     } else if md5.is_empty() {
-        print_line(&format!("{} is not there", listen.of.name));
+        print_line(&format!("{} does not exist", listen.of.name));
     } else {
         print_line(&format!("{} {md5} {} bytes, {}", listen.of.name, text.len(), date(&json!(modified))));
     }
     Ok(())
 }
 
-/// Says what is there, and then each change, until it is stopped. A node that goes away is waited for.
+/// Reports the current state, then every change. Retries while the node is unreachable.
 pub(super) async fn run(listen: Listen) -> Result<(), String> {
     let mut known = state(&listen.of).await?;
     tell(&listen, &known)?;
@@ -132,7 +132,7 @@ pub(super) async fn run(listen: Listen) -> Result<(), String> {
             }
             Ok(_) => {}
             Err(why) => {
-                crate::eprint_line(&format!("muster: {why}; trying again"));
+                crate::eprint_line(&format!("muster: {why}; retrying"));
                 tokio::time::sleep(AGAIN).await;
             }
         }

@@ -1,4 +1,4 @@
-//! `muster config`: configurations from the shell, for people and for scripts.
+//! `muster config`: manages configurations.
 
 mod archive;
 mod diff;
@@ -22,24 +22,24 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Print the text of a configuration, byte for byte
+    /// Print the content of a configuration, byte for byte
     Get {
         #[command(flatten)]
         of: Of,
-        /// Print all that is known of it
+        /// Print the metadata as well
         #[command(flatten)]
         output: Output,
     },
-    /// Publish a text
+    /// Publish a configuration
     ///
-    /// From a file, or from standard input: `muster config set app.yaml < app.yaml`. The type follows from the ending of the
-    /// name unless it is given.
+    /// Reads the content from a file or from standard input: `muster config set app.yaml < app.yaml`. The
+    /// type is inferred from the name's extension unless you pass --type.
     Set(text::Set),
-    /// Remove a configuration; it can be brought back by rollback
+    /// Delete a configuration; rollback can restore it
     Delete {
         #[command(flatten)]
         of: Of,
-        /// Remove only the version for some clients that has this name; explain config lists them
+        /// Delete only the beta release with this name; `muster explain config` lists them
         #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = text::some)]
         gray: Option<String>,
     },
@@ -47,82 +47,84 @@ pub(super) enum Command {
     List {
         #[command(flatten)]
         place: Place,
-        /// Which ones; * stands for anything
+        /// Data IDs to list; * is a wildcard
         #[arg(value_name = "PATTERN", default_value = "*")]
         pattern: String,
-        /// Only those whose text holds this
+        /// List only configurations whose content contains this text
         #[arg(long, value_name = "TEXT")]
         containing: Option<String>,
         #[command(flatten)]
         output: Output,
     },
-    /// Print the lines of all configurations that hold a text
+    /// Search all configurations and print the matching lines
     Search {
         #[command(flatten)]
         place: Place,
-        /// What to look for
+        /// Text to search for
         #[arg(value_name = "TEXT")]
         text: String,
         #[command(flatten)]
         output: Output,
     },
-    /// List what was changed: by whom, when, and from where
+    /// Show the history of a configuration: who changed it, when and from where
     History {
         #[command(flatten)]
         of: Of,
-        /// Print the text of this record instead: the new one where it says I, the one before where it says U or D
+        /// Print the content of this record instead: the new content for I, the previous content for U and D
         #[arg(value_name = "NUMBER")]
         number: Option<u64>,
         #[command(flatten)]
         output: Output,
     },
-    /// Compare two versions; exit code 1: they differ
+    /// Compare two versions; exits with 1 if they differ
     ///
-    /// `diff NAME` shows the last change, `diff NAME 12` what changed since record 12 of the history, `diff NAME 12 15` what lies
-    /// between two records, and `diff NAME --file app.yaml` what publishing the file would change.
+    /// `diff NAME` shows the last change, `diff NAME 12` the changes since history record 12,
+    /// `diff NAME 12 15` the changes between two records, and `diff NAME --file app.yaml` what publishing the
+    /// file would change.
     Diff(diff::Diff),
-    /// Take a change back: an update, a creation or a deletion
+    /// Roll back an update, a creation or a deletion
     ///
-    /// Restores the content from before that change. Taking a creation back deletes the configuration, so it is refused if the
-    /// configuration has changed since.
+    /// Restores the content from before that change. Rolling back a creation deletes the configuration, so it
+    /// is rejected if the configuration has changed since.
     Rollback {
         #[command(flatten)]
         of: Of,
-        /// The number that history shows
+        /// Record number, as shown by `muster config history`
         #[arg(value_name = "NUMBER")]
         number: u64,
     },
-    /// Save configurations in a zip archive, which every Nacos imports
+    /// Export configurations to a Nacos-compatible zip archive
     Export(archive::Export),
-    /// Publish what is in a zip archive that Muster, Nacos or r-nacos exported
+    /// Import a zip archive exported by Muster, Nacos or r-nacos
     Import(archive::Import),
-    /// Show or say how many configurations there may be, and how long
+    /// Show or set the limits on the number and size of configurations
     ///
-    /// In a namespace (--namespace), a group of the default one (--group), or the whole cluster.
+    /// Applies to a namespace (--namespace), a group of the default namespace (--group), or the whole
+    /// cluster.
     Quota(quota::Quota),
-    /// Say when a configuration changes, and keep a file as it is
+    /// Watch a configuration for changes, optionally syncing it to a file
     Listen(listen::Listen),
 }
 
-/// Where configurations are.
+/// Selects a node, namespace and group.
 #[derive(Debug, clap::Args)]
 pub(super) struct Place {
     #[command(flatten)]
     server: Server,
-    /// The namespace
+    /// Namespace ID
     #[arg(long, short, value_name = "ID", env = "MUSTER_NAMESPACE", default_value = "public")]
     namespace: String,
-    /// The group
+    /// Group name
     #[arg(long, short, value_name = "GROUP")]
     group: Option<String>,
 }
 
-/// A configuration.
+/// Selects a configuration.
 #[derive(Debug, clap::Args)]
 pub(super) struct Of {
     #[command(flatten)]
     place: Place,
-    /// Its name: the data id
+    /// Data ID of the configuration
     #[arg(value_name = "NAME")]
     name: String,
 }
@@ -140,7 +142,7 @@ impl Of {
         vec![("dataId", &self.name), ("groupName", self.group()), ("namespaceId", &self.place.namespace)]
     }
 
-    /// The text for everybody; blank where there is none.
+    /// Returns the content of the formal release, or an empty string if there is none.
     async fn text(&self) -> Result<String, String> {
         match self.ask(Method::GET, "/config", Vec::new()).await {
             Ok(found) => Ok(found["content"].as_str().unwrap_or_default().to_owned()),
@@ -211,7 +213,7 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
     Err(io::Error::other("too many levels of symbolic links"))
 }
 
-/// A text that was written in a file of the user's, or on standard input.
+/// Reads and decodes a file or standard input.
 fn read(path: Option<&PathBuf>) -> Result<String, String> {
     muster_config::encoding::decode(read_bytes(path)?).map_err(|error| error.to_string())
 }

@@ -1,4 +1,4 @@
-//! What is printed: a table for people, JSON or YAML for programs.
+//! Output formats: table, JSON and YAML.
 
 use crate::explain::table;
 use crate::print_line;
@@ -8,7 +8,7 @@ use saphyr::{LoadableYamlNode, Yaml, YamlEmitter};
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
 
-/// In which form something is printed.
+/// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Format {
     Json,
@@ -16,19 +16,19 @@ enum Format {
     Table,
 }
 
-/// The choice of the user.
+/// Selects the output format.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Output {
-    /// How to print it
-    #[arg(long, short, value_enum, value_name = "FORM")]
+    /// Output format
+    #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<Format>,
-    /// The same as --output json
+    /// Same as --output json
     #[arg(long, hide = true)]
     json: bool,
 }
 
 impl Output {
-    /// Prints `value` for a program; false when that was not asked for.
+    /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.
     pub(crate) fn print(self, value: &Value) -> Result<bool, String> {
         match self.output {
             _ if self.json => print_line(&format!("{value:#}")),
@@ -40,7 +40,7 @@ impl Output {
     }
 }
 
-/// JSON is YAML, and is written as people write that.
+/// Converts JSON to block-style YAML.
 fn yaml(value: &Value) -> Result<String, String> {
     let documents = Yaml::load_from_str(&value.to_string()).map_err(|error| error.to_string())?;
     let mut text = String::new();
@@ -62,7 +62,7 @@ pub(crate) fn raw(text: &str) -> Result<(), String> {
     written.map_err(|error| format!("cannot write: {error}"))
 }
 
-/// Milliseconds since 1970, in UTC.
+/// Formats milliseconds since the Unix epoch as a UTC date.
 pub(crate) fn date(millis: &Value) -> String {
     format_utc(Millis(millis.as_u64().unwrap_or_default()), "%a, %d %b %Y %T GMT")
 }

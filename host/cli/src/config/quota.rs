@@ -10,10 +10,10 @@ use muster_core::ids::PUBLIC;
 pub(crate) struct Quota {
     #[command(flatten)]
     place: Place,
-    /// How many there may be; 0 for any number
+    /// Maximum number of configurations; 0 means unlimited
     #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
     most: Option<u64>,
-    /// Bytes that a text may have; 0 for 10 MiB
+    /// Maximum content size in bytes; 0 means 10 MiB
     #[arg(long, value_name = "BYTES")]
     max_size: Option<u64>,
     #[command(flatten)]
@@ -24,7 +24,7 @@ pub(super) async fn run(Quota { place, most, max_size, output }: Quota) -> Resul
     let of: Fields<'_> = match (place.namespace.as_str(), place.group.as_deref()) {
         (PUBLIC | "", group) => vec![("groupName", group.unwrap_or_default())],
         (namespace, None) => vec![("namespaceId", namespace)],
-        (_, Some(_)) => return Err("a namespace has one quota for all its groups: leave --group out".into()),
+        (_, Some(_)) => return Err("a namespace has one quota for all its groups: omit --group".into()),
     };
     let given = [("quota", most), ("maxSize", max_size)];
     let given = given.map(|(name, number)| Some((name, number?.to_string())));
@@ -38,12 +38,12 @@ pub(super) async fn run(Quota { place, most, max_size, output }: Quota) -> Resul
     if output.print(&found)? {
         return Ok(());
     }
-    // What Nacos shows where nothing was set limits nobody.
+    // Nacos reports defaults for unset limits, but they are not enforced.
     let set = |name: &str| match found["set"][name].as_u64() {
         None | Some(0) => "any".to_owned(),
         Some(number) => number.to_string(),
     };
     let row = vec![found["usage"].to_string(), set("quota"), set("maxSize")];
-    rows(["CONFIGURATIONS", "MOST", "BYTES OF EACH"], std::iter::once(row));
+    rows(["CONFIGURATIONS", "MAX COUNT", "MAX SIZE"], std::iter::once(row));
     Ok(())
 }

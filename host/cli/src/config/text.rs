@@ -1,4 +1,4 @@
-//! One text: reading it, publishing it, taking a change back.
+//! Reads, publishes, deletes and rolls back a single configuration.
 
 use super::output::{Output, raw};
 use super::{Of, PATH, encoded, list, namespace, read};
@@ -9,48 +9,49 @@ use muster_core::config::{GrayRule, Kind, check_rule, listed};
 use serde_json::Value;
 use std::path::PathBuf;
 
-/// What is published.
+/// Arguments of `config set`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Set {
     #[command(flatten)]
     of: Of,
-    /// The text; - is standard input, as without it
+    /// File with the content; - is standard input (the default)
     #[arg(value_name = "FILE|-")]
     text: Option<PathBuf>,
-    /// text, properties, yaml, json, xml, html or toml
+    /// Content type: text, properties, yaml, json, xml, html or toml
     #[arg(long = "type", value_name = "TYPE", value_parser = kind)]
     kind: Option<String>,
-    /// What it is; without it the description stays as it is
+    /// Description; unchanged if omitted
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// Words to find it by, with commas between them; without it they stay as they are
+    /// Comma-separated tags; unchanged if omitted
     #[arg(long, value_name = "WORDS")]
     tags: Option<String>,
-    /// Publish only if this is the MD5 of the text that is there now
+    /// Publish only if the current content has this MD5
     #[arg(long, value_name = "MD5", value_parser = md5)]
     cas: Option<String>,
-    /// Only for the clients at these addresses, with commas between them
+    /// Publish a beta release for the clients at these comma-separated addresses
     #[arg(long, value_name = "IPS", group = "whom", value_parser = addresses)]
     for_ips: Option<String>,
-    /// Only for clients with this tag
+    /// Publish a beta release for clients with this tag
     #[arg(long, value_name = "TAG", group = "whom", value_parser = some)]
     for_tag: Option<String>,
-    /// Only for clients whose connection has all of these labels, such as region=eu,zone=a
+    /// Publish a beta release for clients with all of these connection labels, such as region=eu,zone=a
     #[arg(long, value_name = "LABELS", group = "whom", value_parser = some)]
     for_labels: Option<String>,
 }
 
-/// Nacos's word for a type. A node takes any other one for `text`, as Nacos does.
+/// Returns the Nacos name of a type. Validated here because a node, like Nacos, treats unknown types as
+/// `text`.
 fn kind(word: &str) -> Result<String, String> {
     let kind =
-        Kind::of_name(&format!(".{word}")).ok_or("it is text, properties, yaml, json, xml, html or toml")?;
+        Kind::of_name(&format!(".{word}")).ok_or("expected text, properties, yaml, json, xml, html or toml")?;
     Ok(kind.word().to_owned())
 }
 
-/// Names some clients or their version. A node takes a blank, such as a variable that is not set, for everybody.
+/// Validates a beta rule or name. A node treats a blank value, such as an unset variable, as all clients.
 pub(super) fn some(text: &str) -> Result<String, &'static str> {
     if listed(text).is_empty() {
-        Err("it is blank: leave it out to mean everybody")
+        Err("must not be blank: omit the option to select all clients")
     } else {
         Ok(text.to_owned())
     }
@@ -58,7 +59,7 @@ pub(super) fn some(text: &str) -> Result<String, &'static str> {
 
 /// Validates a beta list and returns its canonical form, which is ASCII and so reaches nodes of every release intact.
 fn addresses(list: &str) -> Result<String, String> {
-    let rule = GrayRule::beta(list).ok_or("it is blank: leave it out to mean everybody")?;
+    let rule = GrayRule::beta(list).ok_or("must not be blank: omit the option to select all clients")?;
     check_rule(&rule).map_err(|unfit| unfit.to_string())?;
     Ok(rule.expression())
 }
@@ -66,7 +67,7 @@ fn addresses(list: &str) -> Result<String, String> {
 /// Validates `--cas`. A node takes a blank value, such as an unset variable, for an unconditional publish.
 fn md5(text: &str) -> Result<String, &'static str> {
     match text.trim() {
-        "" => Err("it is blank: leave it out to publish without comparing"),
+        "" => Err("must not be blank: omit the option to publish unconditionally"),
         md5 if md5.is_ascii() => Ok(md5.to_ascii_lowercase()),
         _ => Err("an MD5 has 32 hexadecimal digits"),
     }
@@ -101,7 +102,7 @@ pub(super) async fn set(set: Set) -> Result<(), String> {
     Ok(())
 }
 
-/// Says on standard error what is wrong with a text that was published all the same.
+/// Publishes `text`, and warns on standard error if the node reports a syntax error.
 async fn publish(
     of: &Of,
     text: &str,
@@ -117,7 +118,7 @@ async fn publish(
         whole(reply).await.map(|_| mistake)
     };
     if let Some(mistake) = of.place.server.post_form(&path, encoded(fields), headers, read).await? {
-        crate::eprint_line(&format!("muster: it was published, but cannot be read: {mistake}"));
+        crate::eprint_line(&format!("muster: published, but the content has a syntax error: {mistake}"));
     }
     Ok(())
 }
@@ -132,11 +133,11 @@ pub(super) async fn delete(of: &Of, gray: Option<&str>) -> Result<(), String> {
     };
     print_line(&match (is_deleted, gray) {
         (true, None) => format!("Deleted {of}. `muster config rollback` restores it."),
-        (true, Some(name)) => format!("Deleted the version {name} of {of}."),
+        (true, Some(name)) => format!("Deleted the beta release {name} of {of}."),
         (false, None) => format!("Nothing to delete: there is no {of}."),
         // After a typo here, the version that was meant would still be served.
         (false, Some(name)) => {
-            return Err(format!("{of} has no version {name}: `muster explain config` lists its versions"));
+            return Err(format!("{of} has no beta release {name}: `muster explain config` lists its versions"));
         }
     });
     Ok(())
@@ -146,7 +147,7 @@ async fn one(of: &Of, number: u64) -> Result<Value, String> {
     of.ask(Method::GET, "/history", vec![("nid", &number.to_string())]).await
 }
 
-/// The text that a record keeps.
+/// Returns the content stored in a history record.
 pub(super) async fn recorded(of: &Of, number: u64) -> Result<String, String> {
     Ok(one(of, number).await?["content"].as_str().unwrap_or_default().to_owned())
 }
@@ -156,16 +157,16 @@ pub(super) async fn record(of: &Of, number: u64, output: Output) -> Result<(), S
     if output.print(&record)? { Ok(()) } else { raw(record["content"].as_str().unwrap_or_default()) }
 }
 
-/// What was there before the change is published again, with all that was said of it; what the change created is removed.
+/// Republishes the content and metadata from before change `number`, or deletes what it created.
 pub(super) async fn roll_back(of: &Of, number: u64) -> Result<(), String> {
     let record = one(of, number).await?;
     if record["publishType"] == "gray" {
-        return Err("this was a change of a gray version: publish that one again, or delete it".into());
+        return Err("cannot roll back a change to a beta release: publish it again or delete it".into());
     }
     if record["opType"] == "I" {
         return undo_creation(of, number).await;
     }
-    let text = record["content"].as_str().ok_or("the record has no text")?;
+    let text = record["content"].as_str().ok_or("the history record has no content")?;
     let notes: Value =
         record["extInfo"].as_str().and_then(|notes| serde_json::from_str(notes).ok()).unwrap_or_default();
     let said = |of: &Value, name: &str| of[name].as_str().map(str::to_owned);
@@ -173,7 +174,7 @@ pub(super) async fn roll_back(of: &Of, number: u64) -> Result<(), String> {
         ("type", said(&record, "type")),
         ("encryptedDataKey", said(&record, "encryptedDataKey")),
         ("appName", said(&record, "appName")),
-        // without a word they would stay as they are now
+        // Omitting the field would keep the current tags.
         ("configTags", Some(said(&notes, "config_tags").unwrap_or_default())),
         ("desc", said(&notes, "c_desc")),
         ("use", said(&notes, "c_use")),
@@ -193,8 +194,9 @@ async fn undo_creation(of: &Of, number: u64) -> Result<(), String> {
     // A record holds the content that its change replaced, so the next one holds the first version.
     if let Some(next) = numbers.filter(|other| *other > number).min() {
         return Err(format!(
-            "change {number} created {of}, so taking it back would delete the configuration and its later changes. Nothing was \
-             changed. To restore the content of change {number}, roll back change {next}; to delete it, use `muster config delete`"
+            "change {number} created {of}, so rolling it back would delete the configuration and its \
+             later changes. Nothing was changed. To restore the content of change {number}, roll \
+             back change {next}; to delete it, use `muster config delete`"
         ));
     }
     delete(of, None).await

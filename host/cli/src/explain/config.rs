@@ -1,4 +1,4 @@
-//! Which version of a configuration a client gets, and which it has, for people.
+//! `muster explain config` and `muster explain listener`.
 
 use super::{exit_code, length, shown, table};
 use crate::node_api::Server;
@@ -13,21 +13,21 @@ use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Config {
-    /// Its name: the data id
+    /// Data ID of the configuration
     name: String,
-    /// Its namespace
+    /// Namespace ID
     #[arg(long, value_name = "ID", default_value = PUBLIC)]
     namespace: String,
-    /// Its group
+    /// Group name
     #[arg(long, default_value = DEFAULT_GROUP)]
     group: String,
-    /// Address of the client
+    /// IP address of the client
     #[arg(long)]
     ip: Option<String>,
-    /// The tag that the client has
+    /// Tag of the client
     #[arg(long)]
     tag: Option<String>,
-    /// The labels of its connection, such as region=eu,zone=a
+    /// Connection labels of the client, such as region=eu,zone=a
     #[arg(long)]
     labels: Option<String>,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(crate) struct Config {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Listener {
-    /// Address of the client
+    /// IP address of the client
     ip: String,
     #[command(flatten)]
     server: Server,
@@ -90,14 +90,14 @@ fn head(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// A row for each of `all`: its fields under these headings, and what the client has. None where there is no row.
+/// Formats `columns` and the client's version for each entry. Returns `None` if there are no entries.
 fn holdings(all: &Value, columns: &[(&str, &str)], now: u64) -> Option<String> {
     let headings: Vec<_> =
         columns.iter().map(|(heading, _)| *heading).chain(["has", "gets", "out of date for"]).collect();
     let mut rows = vec![head(&headings)];
     rows.extend(all.as_array()?.iter().map(|held| {
         let is_older = held["version"].is_null() && held["md5"] != "";
-        let has = if is_older { "an older text" } else { name(&held["version"]) };
+        let has = if is_older { "older content" } else { name(&held["version"]) };
         let holding = [has.into(), name(&held["gets"]).into(), ago(&held["staleSince"], now)];
         columns.iter().map(|(_, field)| shown(&held[field])).chain(holding).collect()
     }));
@@ -108,7 +108,7 @@ fn as_text(data: &Value, now: u64) -> String {
     let mut versions = vec![head(&["", "version", "for", "md5", "changed"])];
     versions.extend(data["versions"].as_array().into_iter().flatten().map(|version| {
         let whom = match &version["rule"] {
-            Value::Null => "everybody".into(),
+            Value::Null => "all clients".into(),
             rule => format!("{} {}", shown(&rule["type"]), shown(&rule["expr"])),
         };
         let is_seen = if version["name"] == data["sees"] { "->" } else { "" };
@@ -116,8 +116,8 @@ fn as_text(data: &Value, now: u64) -> String {
         vec![is_seen.into(), name(&version["name"]).into(), whom, shown(&version["md5"]), changed]
     }));
     let clients = holdings(&data["listeners"], &[("client", "ip")], now);
-    let clients = clients.as_deref().unwrap_or("no client listens");
-    format!("it gets  {}\n\n{}\n\n{clients}", name(&data["sees"]), table(&versions))
+    let clients = clients.as_deref().unwrap_or("no listeners");
+    format!("serving  {}\n\n{}\n\n{clients}", name(&data["sees"]), table(&versions))
 }
 
 fn listener_as_text(data: &Value, now: u64) -> String {
@@ -143,14 +143,14 @@ mod tests {
             "listeners": [{"ip": "127.0.0.9", "md5": "x", "version": null, "gets": "beta", "staleSince": 1_000}],
         });
         let wanted = [
-            "it gets  beta",
+            "serving  beta",
             "",
             "    version  for             md5  changed",
             "->  beta     beta 127.0.0.9  b    3.0 s ago",
-            "    formal   everybody       a    4.0 s ago",
+            "    formal   all clients     a    4.0 s ago",
             "",
             "client     has            gets  out of date for",
-            "127.0.0.9  an older text  beta  3.0 s",
+            "127.0.0.9  older content  beta  3.0 s",
         ];
         assert_eq!(as_text(&data, 4_000), wanted.join("\n"));
     }

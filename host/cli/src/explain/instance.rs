@@ -1,4 +1,4 @@
-//! An instance, for people.
+//! Text output of `muster explain instance`.
 
 use super::{length, shown, table};
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub(super) fn as_text(data: &Value) -> String {
     if data["checker"].is_null() {
         return table(&rows);
     }
-    format!("{}\n\nnumbers (times in ms)\n{}", table(&rows), table(&numbers))
+    format!("{}\n\nparameters (times in ms)\n{}", table(&rows), table(&numbers))
 }
 
 fn row(name: &str, text: String) -> Vec<String> {
@@ -55,10 +55,10 @@ fn lists(data: &Value) -> String {
     }
 }
 
-/// The sentence about the threshold; also of a subscriber's list.
+/// Describes the protection threshold. Also used for subscribers.
 pub(super) fn protection(protection: &Value) -> String {
     if protection["threshold"].is_null() {
-        return format!("not looked at ({})", shown(&protection["mode"]));
+        return format!("not evaluated ({})", shown(&protection["mode"]));
     }
     let compared = format!(
         "{} of {} are healthy, threshold {:.2} ({})",
@@ -82,7 +82,7 @@ fn checked(data: &Value) -> String {
     if let Some(interval) = data["probe"]["intervalMillis"].as_u64() {
         text.push_str(&format!(", every {}", length(interval)));
     } else if let Some(silent) = data["silentMillis"].as_u64().filter(|_| data["checker"].is_null()) {
-        text.push_str(&format!("; last heard {} ago", length(silent)));
+        text.push_str(&format!("; last heartbeat {} ago", length(silent)));
     }
     match data["judgedBy"].as_str() {
         Some(member) => format!("{text}; member {member} is responsible"),
@@ -91,7 +91,7 @@ fn checked(data: &Value) -> String {
     }
 }
 
-/// The last streaks, the newest first, and the words of the newest verdict.
+/// Returns rows for the recent verdict streaks, newest first, and the latest message.
 fn verdicts(data: &Value) -> Vec<Vec<String>> {
     let now = number(&data["time"]);
     let ago = |at: &Value| length(now.saturating_sub(number(at)));
@@ -108,7 +108,7 @@ fn verdicts(data: &Value) -> Vec<Vec<String>> {
     if rows.is_empty() {
         rows.push(row("verdicts", "none yet".into()));
     } else if let Some(said) = probe["last"]["message"].as_str().filter(|said| !said.is_empty()) {
-        rows.push(row("", format!("the last said: {said}")));
+        rows.push(row("", format!("last message: {said}")));
     }
     rows
 }
@@ -117,9 +117,9 @@ fn counts(data: &Value) -> String {
     let probe = &data["probe"];
     let needed = |name: &str| data["profile"][name]["value"].to_string();
     if data["healthy"] == true {
-        format!("{} of {} failures that make it unhealthy", probe["failures"], needed("fall"))
+        format!("{} of {} failures needed to become unhealthy", probe["failures"], needed("fall"))
     } else {
-        format!("{} of {} passes that make it healthy", probe["passes"], needed("rise"))
+        format!("{} of {} passes needed to become healthy", probe["passes"], needed("rise"))
     }
 }
 
@@ -133,10 +133,10 @@ fn damping(data: &Value) -> String {
         (&data["profile"]["flapSuppress"]["value"], &data["profile"]["flapReuse"]["value"]);
     match damping["heldForMillis"].as_u64() {
         Some(left) => format!(
-            "held unhealthy for {} more if it stays steady: penalty {penalty:.2}, let go below {reuse}",
+            "held unhealthy for {} more if it stays stable: penalty {penalty:.2}, released below {reuse}",
             length(left)
         ),
-        None => format!("not held: penalty {penalty:.2}, held from {suppress} on"),
+        None => format!("not held: penalty {penalty:.2}, threshold {suppress}"),
     }
 }
 
@@ -180,9 +180,9 @@ mod tests {
             "checked     by TCP, every 1.0 s",
             "verdicts    passed tcp.connected once, 1.0 s ago",
             "            failed tcp.timed-out 4 times, 10.0 s to 2.5 s ago",
-            "            the last said: connected",
-            "counts      1 of 3 passes that make it healthy",
-            "damping     held unhealthy for 83.0 s more if it stays steady: penalty 2.61, let go below 1.0",
+            "            last message: connected",
+            "counts      1 of 3 passes needed to become healthy",
+            "damping     held unhealthy for 83.0 s more if it stays stable: penalty 2.61, released below 1.0",
             "  rise          3      switches",
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
@@ -197,12 +197,12 @@ mod tests {
             "list": {"shown": false, "leftOutBy": "disabled"}, "protection": {"mode": "nacos", "reached": false},
         });
         let text = as_text(&data);
-        assert!(text.contains("by its client; last heard 4.2 s ago; no reachable member"), "{text}");
+        assert!(text.contains("by its client; last heartbeat 4.2 s ago; no reachable member"), "{text}");
         let mut named =
             json!({"judgedBy": "127.0.0.2:8848", "checker": "TCP", "probe": {"intervalMillis": 5_000}});
         assert_eq!(checked(&named), "by TCP, every 5.0 s; member 127.0.0.2:8848 is responsible");
         named["probe"] = Value::Null;
         assert_eq!(checked(&named), "by TCP; member 127.0.0.2:8848 is responsible");
-        assert!(text.contains("not shown: disabled") && text.contains("not looked at (nacos)"), "{text}");
+        assert!(text.contains("not shown: disabled") && text.contains("not evaluated (nacos)"), "{text}");
     }
 }

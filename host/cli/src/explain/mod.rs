@@ -1,4 +1,4 @@
-//! `muster explain`: why things are as they are, asked of a running node.
+//! `muster explain`: asks a running node for the reasons behind its state.
 
 mod config;
 mod instance;
@@ -15,28 +15,29 @@ use serde_json::Value;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Why an instance has the health it has
+    /// Explain why an instance is healthy or unhealthy
     ///
-    /// The last verdicts of its check, what they count towards, every number with where it comes from, flap damping, the
-    /// protection of its service, and what lists say of it. Example: muster explain instance orders 10.0.0.5:8080
+    /// Shows recent verdicts, the pass and failure counters, each parameter with its source, flap damping,
+    /// the protection threshold, and how the instance appears in lists. Example: muster explain instance
+    /// orders 10.0.0.5:8080
     Instance(Instance),
-    /// Why a subscriber sees the list it sees
+    /// Explain the instance list that a subscriber receives
     ///
-    /// Which instances of the service each step leaves: clusters, disabled, unhealthy, protection, filter. Example: muster
-    /// explain subscriber orders 10.0.0.9
+    /// Shows which instances remain after each step: clusters, disabled, unhealthy, protection, filter.
+    /// Example: muster explain subscriber orders 10.0.0.9
     Subscriber(Subscriber),
-    /// Which version of a configuration a client gets, and who has which
+    /// Explain which version of a configuration a client receives
     ///
-    /// The versions in the order in which they are tried, and the clients that listen, over all members, each with the version
-    /// that it has. Example: muster explain config app.yaml --ip 10.0.0.9
+    /// Shows the versions in matching order, and the listeners on all members with the version that each has.
+    /// Example: muster explain config app.yaml --ip 10.0.0.9
     Config(config::Config),
-    /// Which configurations a client listens to, and which of them it has out of date
+    /// Show the configurations that a client listens to, and which are out of date
     ///
-    /// Of all clients at an address, over all members. Example: muster explain listener 10.0.0.9
+    /// Covers all clients at the address, on all members. Example: muster explain listener 10.0.0.9
     Listener(config::Listener),
 }
 
-/// Which service, where.
+/// Selects a service and a node.
 #[derive(Debug, clap::Args)]
 struct Of {
     /// Name of the service
@@ -55,7 +56,7 @@ struct Of {
 }
 
 impl Of {
-    /// What the node answers at `path` about the service, with these parameters beside its name.
+    /// Requests `path` for this service with additional `params`.
     fn ask(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let own =
@@ -80,18 +81,18 @@ pub(super) struct Instance {
 pub(super) struct Subscriber {
     #[command(flatten)]
     of: Of,
-    /// Address of the subscriber
+    /// IP address of the subscriber
     ip: String,
-    /// Application name that it gives; as it subscribed, when left out
+    /// Application name [default: from its subscription]
     #[arg(long)]
     app: Option<String>,
-    /// Its client, such as Nacos-Java-Client:v3.1.0; as it subscribed, when left out
+    /// Client version, such as Nacos-Java-Client:v3.1.0 [default: from its subscription]
     #[arg(long)]
     agent: Option<String>,
-    /// Clusters that it asks for, with commas; as it subscribed, when left out
+    /// Comma-separated service clusters [default: from its subscription]
     #[arg(long)]
     clusters: Option<String>,
-    /// It asks for healthy instances only
+    /// Assume that it requests only healthy instances
     #[arg(long)]
     healthy_only: bool,
 }
@@ -123,7 +124,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     exit_code(&data)
 }
 
-/// Fails if the explanation lacks the part of a member.
+/// Fails if a member's data is missing from the explanation.
 fn exit_code(data: &Value) -> Result<u8, Failure> {
     let describe = |one: &Value| format!("\n  {}: {}", shown(&one["member"]), shown(&one["reason"]));
     let members: String = data["missingMembers"].as_array().into_iter().flatten().map(describe).collect();
@@ -137,7 +138,7 @@ fn exit_code(data: &Value) -> Result<u8, Failure> {
     Err(Failure::new(exit::FAILED, text))
 }
 
-/// A value as people read it.
+/// Formats a JSON value for display.
 fn shown(value: &Value) -> String {
     match value {
         Value::Null => "none".into(),
@@ -146,7 +147,7 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// Rows in columns that are as wide as their widest cell.
+/// Formats rows as aligned columns.
 pub(super) fn table(rows: &[Vec<String>]) -> String {
     let escaped =
         |row: &Vec<String>| row.iter().map(|cell| muster_base::escape::line(cell).into_owned()).collect();
@@ -162,7 +163,7 @@ pub(super) fn table(rows: &[Vec<String>]) -> String {
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// A length of time as people say it.
+/// Formats a duration in a readable unit.
 fn length(millis: u64) -> String {
     match millis {
         0..1_000 => format!("{millis} ms"),

@@ -1,4 +1,4 @@
-//! What a subscriber sees, for people.
+//! Text output of `muster explain subscriber`.
 
 use super::instance::protection;
 use super::{shown, table};
@@ -29,14 +29,14 @@ fn subscribed(who: &Value) -> String {
 }
 
 fn said(step: &Value, query: &Value) -> String {
-    let counted = format!("{} left, {} out", step["left"], step["leftOut"]);
+    let counted = format!("{} left, {} removed", step["left"], step["leftOut"]);
     match step["step"].as_str() {
         Some("clusters") => match query["clusters"].as_str().filter(|names| !names.trim().is_empty()) {
-            Some(names) => format!("{counted}: it asks for {names}"),
-            None => format!("{counted}: it asks for all"),
+            Some(names) => format!("{counted}: requested {names}"),
+            None => format!("{counted}: requested all"),
         },
         Some("unhealthy") if query["healthyOnly"] == false => {
-            format!("{counted}: it asks for unhealthy ones, too")
+            format!("{counted}: unhealthy instances were requested too")
         }
         Some("protection") => protection(step),
         Some("filter") => format!("{counted}: {}", filter(step)),
@@ -49,30 +49,31 @@ fn filter(step: &Value) -> String {
         format!("{} {} ({})", shown(&step["plugin"]), shown(&step["version"]), shown(&step["scope"]));
     let network = step["network"].as_str().map(|network| format!(" from {network}")).unwrap_or_default();
     match pairs(&step["labels"]).as_str() {
-        "" => text.push_str(", it has no labels"),
-        labels => text.push_str(&format!(", its labels {labels}{network}")),
+        "" => text.push_str(", no labels"),
+        labels => text.push_str(&format!(", labels {labels}{network}")),
     }
     let settings = pairs(&step["settings"]);
     if !settings.is_empty() {
-        text.push_str(&format!(", told {settings}"));
+        text.push_str(&format!(", settings {settings}"));
     }
     match &step["fault"] {
         Value::Null => text.push_str(&asked(&step["asked"])),
         fault => {
             let last = match (&fault["policy"], &fault["lastAnswerKnown"]) {
                 (Value::String(policy), Value::Bool(false)) if policy == "last" => {
-                    ", and there is no last answer"
+                    ", and there is no previous result"
                 }
                 _ => "",
             };
             let (code, policy) = (shown(&fault["code"]), shown(&fault["policy"]));
-            text.push_str(&format!("; it gave no answer ({code}): on-fault = {policy}{last}"));
+            text.push_str(&format!("; the filter failed ({code}): on-fault = {policy}{last}"));
         }
     }
     if step["all"] == true { text + "; all" } else { text }
 }
 
-/// What the filter looked at: of others of whom the same is true the answer is the same.
+/// Describes the subscriber attributes that the filter read. Subscribers with the same values get the same
+/// result.
 fn asked(asked: &Value) -> String {
     let own =
         ["address", "app", "agent"].into_iter().filter(|name| !asked[*name].is_null()).map(str::to_owned);
@@ -83,9 +84,9 @@ fn asked(asked: &Value) -> String {
     });
     let all: Vec<String> = own.chain(labels).collect();
     if all.is_empty() {
-        "; it asked nothing of it".into()
+        "; read no subscriber attributes".into()
     } else {
-        format!("; it asked for {}", all.join(", "))
+        format!("; read {}", all.join(", "))
     }
 }
 
@@ -142,10 +143,10 @@ mod tests {
         for line in [
             "subscriber     10.9.0.1, subscribed, app shop",
             "sees           2 of 4",
-            "1. clusters    4 left, 0 out: it asks for A",
-            "2. disabled    3 left, 1 out",
+            "1. clusters    4 left, 0 removed: requested A",
+            "2. disabled    3 left, 1 removed",
             "4. protection  reached, all are shown as healthy: 2 of 3 are healthy, threshold 0.80 (nacos)",
-            "5. filter      2 left, 1 out: near 1.0.0 (settings: everywhere), its labels zone=a from 10.9.0.0/16, told key=zone; it asked for label zone (a)",
+            "5. filter      2 left, 1 removed: near 1.0.0 (settings: everywhere), labels zone=a from 10.9.0.0/16, settings key=zone; read label zone (a)",
             "*  10.0.0.5:2  A        unhealthy  shown as healthy",
             "   10.0.0.5:3  A        healthy    out: filter",
         ] {
@@ -160,7 +161,7 @@ mod tests {
             json!({"code": "plugin.trap", "policy": "last", "lastAnswerKnown": false});
         let text = as_text(&data);
         assert!(
-            text.contains("it gave no answer (plugin.trap): on-fault = last, and there is no last answer"),
+            text.contains("the filter failed (plugin.trap): on-fault = last, and there is no previous result"),
             "{text}"
         );
     }

@@ -1,4 +1,4 @@
-//! What a plugin is asked from the command line, and how the way it went is shown.
+//! Builds a plugin call from command-line arguments and formats its result.
 
 use super::{Failure, failed, load_granted, usage};
 use crate::arguments::{deadline, flattened, target};
@@ -19,32 +19,34 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A question from the command line.
+/// Arguments of a plugin call.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Ask {
-    /// Name of a bundled plugin, a project, or a component file
+    /// Bundled plugin name, project directory or component file
     pub(super) plugin: String,
-    /// Health check: what to check
+    /// Health check: target to probe
     #[arg(long, value_name = "HOST:PORT")]
     target: Option<String>,
-    /// What the plugin is told
+    /// Plugin settings
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
-    /// Time for the call
+    /// Timeout for the call
     #[arg(long, default_value = "3s", value_parser = deadline)]
     deadline: Duration,
-    /// Settings file whose [secrets] may be referred to as secret:NAME, and whose [plugins.grants] and lookup.name-server hold
+    /// Settings file that provides [secrets] (as secret:NAME), [plugins.grants] and lookup.name-server
     ///
-    /// The lookup that it names is told what its [lookup.settings] say, unless --settings say something.
+    /// The member lookup that it selects also gets its [lookup.settings], unless you pass --settings.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Member lookup: the folder of the files that its manifest names; left out: that of the settings file, or this one
-    #[arg(long = "directory", alias = "folder", value_name = "FOLDER")]
+    /// Member lookup: directory of the files in its manifest [default: that of the settings file, or the
+    /// current one]
+    #[arg(long = "directory", alias = "folder", value_name = "DIR")]
     folder: Option<PathBuf>,
-    /// Push filter: the list, JSON as in `[{"address":"10.0.0.1","port":80,"cluster":"a","metadata":{"zone":"b"}}]`
+    /// Push filter: JSON file of instances, such as
+    /// `[{"address":"10.0.0.1","port":80,"cluster":"a","metadata":{"zone":"b"}}]`
     #[arg(long, value_name = "FILE")]
     instances: Option<PathBuf>,
-    /// Push filter: a label of the subscriber
+    /// Push filter: subscriber label; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
 }
@@ -54,7 +56,7 @@ fn label(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-/// A plugin that is loaded, and the name to call it by.
+/// A plugin loaded into its own host.
 pub(super) struct Loaded {
     pub(super) host: PluginHost,
     pub(super) component: Component,
@@ -67,7 +69,7 @@ impl Loaded {
         Self::granted(plugin, &Settings::default()).await
     }
 
-    /// One that may reach and use what these settings grant, as far as it asks for it.
+    /// Loads a plugin with the grants in `settings`, limited to what its manifest requests.
     async fn granted(plugin: &str, settings: &Settings) -> Result<Self, Failure> {
         let (host, component, info) = load_granted(plugin, settings).await?;
         Ok(Self { host, component, descriptor: info.descriptor, kind: info.kind })
@@ -77,7 +79,7 @@ impl Loaded {
         &self.component.manifest.plugin.name
     }
 
-    /// What is wrong with the settings: by the schema, then by the plugin itself.
+    /// Validates settings against the schema, then with the plugin itself.
     pub(super) async fn problems(&self, told: &plugin::Settings) -> Result<Vec<SettingProblem>, PluginError> {
         let gone = || PluginError::Stopped { plugin: self.name().to_owned() };
         match self.kind {
@@ -95,7 +97,7 @@ impl Loaded {
 }
 
 impl Ask {
-    /// Loads the plugin and makes the call, recorded.
+    /// Loads the plugin, calls it and records a trace.
     pub(super) async fn record(&self) -> Result<(Loaded, Trial), Failure> {
         let settings = self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(usage)?;
         let secrets = match &settings {
@@ -133,7 +135,7 @@ impl Ask {
                 let grants = &loaded.component.manifest.grants;
                 LiveCall::Find(LookupCall {
                     node: this_node(),
-                    // whoever runs it by hand grants it what it names itself
+                    // A manual run grants everything that the manifest requests.
                     settings: Arc::new(loaded.descriptor.with_defaults(&settings)),
                     cookie: None,
                     files: LookupFiles { folder: self.folder(node), names: grants.files.clone() },
@@ -181,7 +183,7 @@ impl Ask {
     }
 }
 
-/// An instance to check, of a service that nobody has.
+/// Returns a health check target in a placeholder service.
 pub(super) fn checked(address: &str, port: u16) -> Arc<Target> {
     Arc::new(Target {
         address: address.to_owned(),
@@ -213,7 +215,7 @@ pub(super) fn selected(
     }
 }
 
-/// The exit code of a call.
+/// Returns the exit code for a call's result.
 pub(super) fn code(end: &End) -> u8 {
     match end {
         End::Answer(said) => match said["outcome"].as_str() {
@@ -226,19 +228,19 @@ pub(super) fn code(end: &End) -> u8 {
     }
 }
 
-/// The way a call went, for people.
+/// Formats a call's result, cost and host calls.
 pub(super) fn as_text(trial: &Trial) -> String {
     let head = &trial.trace.head;
     let mut lines = vec![format!("{:<9} {} {}", "plugin", head.plugin, head.version)];
     lines.extend(end_lines(&trial.trace.end));
     if trial.shows_secret {
-        lines.push(format!("{:<9} the answer or the log shows a secret; it was struck out here", "LEAK"));
+        lines.push(format!("{:<9} the result or the log contains a secret; it is redacted here", "LEAK"));
     }
     if let Some(refused) = &trial.refused {
         lines.push(format!("{:<9} {refused}", "refused"));
     }
     let cost = &trial.cost;
-    lines.push(format!("{:<9} {}, {} of it computing", "time", millis(trial.took), millis(cost.computing)));
+    lines.push(format!("{:<9} {}, of which {} CPU", "time", millis(trial.took), millis(cost.computing)));
     lines.push(format!(
         "{:<9} {} KiB of memory, {} connections, {} bytes of traffic",
         "cost",
@@ -283,7 +285,7 @@ fn step_line(step: &Step) -> String {
     format!("{took:>13}  {}{} -> {}", step.call, cut(&input), cut(&output))
 }
 
-/// At most 120 characters.
+/// Truncates to 120 characters.
 fn cut(text: &str) -> String {
     if text.chars().count() <= 120 {
         return text.to_owned();

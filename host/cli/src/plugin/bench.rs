@@ -1,4 +1,4 @@
-//! `muster plugin bench`: what it costs to load a plugin and to call it.
+//! `muster plugin bench`: measures load time and call latency.
 
 use super::ask::{Loaded, checked, selected, this_node};
 use super::check::{MARKER, brief_target};
@@ -15,12 +15,12 @@ use tokio::time::Instant;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Bench {
-    /// Name of a bundled plugin, a project, or a component file
+    /// Bundled plugin name, project directory or component file
     plugin: String,
-    /// Settings to call it with; required ones that are left out are made up
+    /// Plugin settings; missing required ones are generated
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
-    /// Calls of each sort
+    /// Number of calls per measurement
     #[arg(long, default_value_t = 1000)]
     calls: u32,
     /// Print JSON
@@ -28,7 +28,7 @@ pub(crate) struct Bench {
     json: bool,
 }
 
-/// One line of the result.
+/// One row of the report.
 struct Line {
     what: &'static str,
     times: Vec<Duration>,
@@ -65,7 +65,7 @@ pub(super) fn run(bench: &Bench) -> Result<u8, Failure> {
                 show(99)
             ));
         }
-        print_line(&format!("{:<44} {:>7} KiB", "memory of an instance", memory >> 10));
+        print_line(&format!("{:<44} {:>7} KiB", "memory per instance", memory >> 10));
     }
     Ok(exit::OK)
 }
@@ -76,12 +76,12 @@ async fn measure(bench: &Bench, given: Settings) -> Result<(Vec<Line>, u64), Fai
     let mut lines = vec![Line { what: "load: compile, link, describe", times: load(&loaded, None).await? }];
     let cache = tempfile::tempdir().map_err(failed)?;
     load(&loaded, Some(&cache)).await?;
-    lines.push(Line { what: "load: compiled before", times: load(&loaded, Some(&cache)).await? });
+    lines.push(Line { what: "load: from the compilation cache", times: load(&loaded, Some(&cache)).await? });
     let target = brief_target().await.map_err(failed)?;
     let question = || question(&loaded, &settings, target);
     let first = loaded.host.record(loaded.name(), question(), false).await.map_err(failed)?;
     for (what, reuse) in
-        [("call in a fresh instance, recorded", false), ("call in a used instance, recorded", true)]
+        [("call in a fresh instance, recorded", false), ("call in a reused instance, recorded", true)]
     {
         let mut times = Vec::new();
         for _ in 0..bench.calls {
@@ -96,7 +96,7 @@ async fn measure(bench: &Bench, given: Settings) -> Result<(Vec<Line>, u64), Fai
                 times.push(check.check(call).await.took);
             }
         }
-        lines.push(Line { what: "call as a node makes it", times });
+        lines.push(Line { what: "call as on a node, not recorded", times });
         let mut times = Vec::new();
         for _ in 0..bench.calls {
             let began = Instant::now();
@@ -108,7 +108,7 @@ async fn measure(bench: &Bench, given: Settings) -> Result<(Vec<Line>, u64), Fai
     Ok((lines, first.cost.memory))
 }
 
-/// Loads the plugin into a host of its own, a few times.
+/// Times three loads, each into a new host.
 async fn load(loaded: &Loaded, cache: Option<&tempfile::TempDir>) -> Result<Vec<Duration>, Failure> {
     let mut times = Vec::new();
     for _ in 0..3 {

@@ -1,4 +1,5 @@
-//! `muster plugin build`: cargo or the project's own script, and what comes of it beside its manifest, ready for a node's plugin folder.
+//! `muster plugin build`: builds a project with cargo or its own script, and writes the component and
+//! manifest to `dist/`.
 
 use super::project::{MANIFEST, Toolchain, component_of, manifest, run_script, toolchain};
 use super::{Failure, failed, load_component};
@@ -14,7 +15,7 @@ const TARGET: &str = "wasm32-wasip2";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Build {
-    /// Folder of the project
+    /// Project directory
     #[arg(default_value = ".")]
     project: PathBuf,
 }
@@ -31,7 +32,7 @@ pub(super) fn run(build: &Build) -> Result<u8, Failure> {
     };
     let component = component_of(root)?;
     let inspection = keep(root, &built, &component).map_err(failed)?;
-    // it is taken in once, as a node would: a wrong name or a missing grant is found here
+    // Load it as a node would, to catch a wrong name or a missing grant.
     let path = component.to_string_lossy();
     runtime()?.block_on(load_component(&path))?;
     print_line(&format!(
@@ -63,7 +64,7 @@ fn not_found(program: &str, error: &io::Error) -> Failure {
     failed(format!("cannot run {program}: {error}; install Rust from https://rustup.rs"))
 }
 
-/// The component that cargo made.
+/// Runs cargo and returns the path of the component.
 fn compile(root: &Path) -> Result<PathBuf, Failure> {
     let cargo = Command::new("cargo")
         .current_dir(root)
@@ -79,13 +80,13 @@ fn compile(root: &Path) -> Result<PathBuf, Failure> {
     for line in String::from_utf8_lossy(&cargo.stdout).lines() {
         let Ok(message) = serde_json::from_str::<Value>(line) else { continue };
         let mut files = message["filenames"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        // the last one is the package itself
+        // The last artifact is the package itself.
         found = files.rfind(|file| file.ends_with(".wasm")).map(PathBuf::from).or(found);
     }
-    found.ok_or_else(|| failed("cargo made no component; Cargo.toml needs: [lib] crate-type = [\"cdylib\"]"))
+    found.ok_or_else(|| failed("cargo produced no component; Cargo.toml needs: [lib] crate-type = [\"cdylib\"]"))
 }
 
-/// Puts the component and its manifest where they are handed out from, the manifest with the component's digest.
+/// Writes the component and its manifest, with the component's digest, to `dist/`.
 fn keep(root: &Path, built: &Path, component: &Path) -> Result<Inspection, String> {
     let text = |error: io::Error| format!("{}: {error}", component.display());
     let wasm = fs::read(built).map_err(|error| format!("{}: {error}", built.display()))?;
@@ -97,7 +98,7 @@ fn keep(root: &Path, built: &Path, component: &Path) -> Result<Inspection, Strin
     Ok(inspection)
 }
 
-/// The manifest with the digest of the component, unless its author wrote one.
+/// Adds the component's digest to the manifest unless it already has one.
 fn with_digest(manifest: &str, digest: &str) -> String {
     if manifest.lines().any(|line| line.trim_start().starts_with("sha256")) {
         return manifest.to_owned();

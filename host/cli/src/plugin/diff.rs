@@ -1,4 +1,4 @@
-//! `muster plugin diff`: what a version asks for that another does not.
+//! `muster plugin diff`: compares the capabilities of two versions.
 
 use super::{Failure, Found, failed, load_component, locate, pretty};
 use crate::{exit, print_line, runtime};
@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Diff {
-    /// The version that is in use: a component file, a project, or the name of a bundled plugin
+    /// Current version: component file, project directory or bundled plugin name
     old: String,
-    /// The version that is to take its place
+    /// New version
     new: String,
     /// Print JSON
     #[arg(long)]
@@ -37,7 +37,7 @@ fn capabilities<'a>(component: &'a Component, info: &'a PluginInfo) -> Capabilit
     Capabilities { manifest: &component.manifest, inspection: &info.inspection, descriptor: &info.descriptor }
 }
 
-/// What an operator approves it by; none for what has no manifest, or is part of this program.
+/// Returns the package digest for `--approve`, or `None` for a bundled plugin or one without a manifest.
 fn digest(plugin: &str) -> Result<Option<String>, Failure> {
     match locate(plugin)? {
         Found::File(path) if path.with_extension("toml").is_file() => {
@@ -59,9 +59,9 @@ fn as_json(all: &[Difference]) -> Value {
 fn as_text(all: &[Difference], more: bool, digest: Option<&str>) -> String {
     let mut lines: Vec<String> = all.iter().map(ToString::to_string).collect();
     lines.push(match (more, all.is_empty()) {
-        (_, true) => "asks for the same".into(),
-        (false, _) => "asks for no more".into(),
-        (true, _) => "asks for more".into(),
+        (_, true) => "requests the same capabilities".into(),
+        (false, _) => "requests no additional capabilities".into(),
+        (true, _) => "requests additional capabilities".into(),
     });
     lines.extend(digest.map(|digest| format!("package    {digest}")));
     lines.join("\n")

@@ -1,7 +1,6 @@
-//! The files of a new project: templates, and the SDK as it was when this program was built. So a project needs no
-//! registry and no checkout.
+//! Embedded project templates and SDK sources, so that a new project needs no registry or checkout.
 
-/// A file of the SDK below its folder, with its text.
+/// Relative path and content of a file.
 pub(super) type File = (&'static str, &'static str);
 
 macro_rules! files {
@@ -12,7 +11,7 @@ macro_rules! files {
 
 pub(super) use files;
 
-/// The SDK.
+/// The SDK sources.
 pub(super) const SDK: &[File] = files!("sdk":
     "README.md",
     "docs/rust-api.md",
@@ -42,7 +41,7 @@ pub(super) const SDK: &[File] = files!("sdk":
     "src/verdict.rs",
 );
 
-/// The interfaces themselves, for reading: the SDK holds what is made of them.
+/// The WIT files, for reference. The SDK contains the generated bindings.
 pub(super) const WIT: &[File] = files!("wit/since_v0.1.4":
     "about.wit",
     "candidates.wit",
@@ -61,21 +60,21 @@ pub(super) const WIT: &[File] = files!("wit/since_v0.1.4":
     "worlds.wit",
 );
 
-/// Files of every project in Rust.
+/// Files common to all Rust projects.
 pub(super) const CARGO: &str = include_str!("../../../../sdk/templates/rust/Cargo.toml");
 pub(super) const SDK_CARGO: &str = include_str!("../../../../sdk/templates/rust/sdk.toml");
 pub(super) const IGNORE: &str = include_str!("../../../../sdk/templates/rust/gitignore");
 pub(super) const README: &str = include_str!("../../../../sdk/templates/rust/README.md");
 
-/// A list to try a push filter with.
+/// Sample instances for trying a push filter.
 pub(super) const INSTANCES: File =
     ("instances.json", include_str!("../../../../sdk/templates/instances.json"));
 
-/// What differs by kind.
+/// Template files for one plugin kind.
 pub(super) struct Template {
     pub(super) manifest: &'static str,
     pub(super) source: &'static str,
-    /// how to try it, for the README
+    /// Example command for the README.
     pub(super) run: &'static str,
 }
 
@@ -109,7 +108,7 @@ pub(super) mod tests {
     use std::fs;
     use std::path::Path;
 
-    /// All files below `folder`, as paths below `below`.
+    /// Collects all files under `directory` as paths relative to `base`.
     pub(in super::super) fn on_disk(folder: &Path, below: &Path, found: &mut BTreeSet<String>) {
         for entry in fs::read_dir(folder).unwrap().flatten() {
             let path = entry.path();

@@ -1,4 +1,4 @@
-//! `muster plugin bind|unbind|filters`: which push filters narrow which lists, on all members.
+//! `muster plugin bind|unbind|filters`: manages the cluster's push filter bindings.
 
 use super::super::node_api::Server;
 use super::super::{Failure, exit, print_line, runtime};
@@ -10,19 +10,19 @@ use hyper::body::Bytes;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Which lists. What is left out is every one.
+/// Scope of a binding. An omitted field matches everything.
 #[derive(Debug, clap::Args)]
 struct Lists {
     /// Name of the push filter
     #[arg(value_name = "NAME")]
     name: String,
-    /// Only the lists of services in this namespace
+    /// Apply only to services in this namespace
     #[arg(long)]
     namespace: Option<String>,
-    /// Only those of this group
+    /// Apply only to services in this group
     #[arg(long)]
     group: Option<String>,
-    /// Only that of this service
+    /// Apply only to this service
     #[arg(long)]
     service: Option<String>,
 }
@@ -31,13 +31,13 @@ struct Lists {
 pub(crate) struct Bind {
     #[command(flatten)]
     lists: Lists,
-    /// What the filter is told; `muster plugin inspect NAME` lists the keys
+    /// Filter settings; `muster plugin inspect NAME` lists the keys
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
-    /// Who is on a list when the filter gives no answer: left out, what its manifest says
+    /// Instances to push when the filter fails [default: from its manifest]
     #[arg(long, value_parser = ["all", "none", "last"])]
     on_fault: Option<String>,
-    /// Time for one answer, for which a list waits
+    /// Timeout for one filter call; the push waits for it
     #[arg(long, value_parser = deadline)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -89,11 +89,11 @@ pub(super) fn show(show: &Show) -> Result<u8, Failure> {
     ask(&show.server, Method::GET, "filters", show.json, SHOWN)
 }
 
-/// How what is in force is shown: each of it, and that there is nothing.
+/// Formatter for one entry, and the message for an empty list.
 pub(super) type Shown = (fn(&Value) -> String, &'static str);
-const SHOWN: Shown = (as_text, "no filter narrows a list");
+const SHOWN: Shown = (as_text, "no push filters are bound");
 
-/// Every call answers what is in force then.
+/// Sends a request and prints the effective entries that it returns.
 pub(super) fn ask(
     server: &Server,
     method: Method,
@@ -119,10 +119,10 @@ fn as_text(one: &Value) -> String {
         .filter_map(|key| Some(format!("{key} {}", text(key)?)))
         .collect();
     let scope = if scope.is_empty() { "every service".to_owned() } else { scope.join(", ") };
-    let by = if text("by") == Some("cluster") { "on all members" } else { "by the file of this node" };
+    let by = if text("by") == Some("cluster") { "on all members" } else { "from this node's settings" };
     let (plugin, policy) = (text("plugin").unwrap_or("-"), text("onFault").unwrap_or("-"));
     let (settings, timeout) = (&one["settings"], &one["timeoutMillis"]);
-    format!("{plugin:<20} {scope}; {settings}; on a fault {policy}; {timeout} ms; {by}")
+    format!("{plugin:<20} {scope}; {settings}; on-fault {policy}; {timeout} ms; {by}")
 }
 
 #[cfg(test)]
@@ -136,7 +136,7 @@ mod tests {
             "plugin": "canary", "namespace": null, "group": "G", "service": "orders", "settings": {"percent": "5"},
             "onFault": "last", "timeoutMillis": 200, "by": "cluster",
         });
-        let wanted = "canary               group G, service orders; {\"percent\":\"5\"}; on a fault last; 200 ms; on all members";
+        let wanted = "canary               group G, service orders; {\"percent\":\"5\"}; on-fault last; 200 ms; on all members";
         assert_eq!(as_text(&one), wanted);
         assert!(as_text(&json!({"plugin": "subset"})).contains("every service"));
     }

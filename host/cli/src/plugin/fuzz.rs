@@ -1,10 +1,13 @@
-//! `muster plugin fuzz`: a health check against a target that answers in many wrong ways, made from one good trace.
+//! `muster plugin fuzz`: runs a health check against mutations of a passing trace.
 //!
-//! Three rules. The target of the trace must still pass: a check that fails whatever it sees would keep the other two, so nothing
-//! else is tried then.
-//! Whatever comes, the plugin must not break: no trap, no fault, no deadline or CPU of its own. And a target that is plainly
-//! dead must not pass: nothing accepts, nothing answers, or nothing but noise does. Of all other changes (flipped bits, cuts,
-//! repeats) a plugin may rightly pass some, so these are counted and shown.
+//! It checks three rules:
+//! - The unmodified trace must still pass. Otherwise nothing else runs, because a check that always fails
+//!   would satisfy the other rules.
+//! - The plugin must never trap, fault, or exceed its own deadline or CPU limit.
+//! - A dead target must not pass: one that refuses, times out, closes, or sends only random bytes.
+//!
+//! Other mutations (bit flips, truncation, repetition) may legitimately pass, so their outcomes are only
+//! counted.
 
 use super::ask::Loaded;
 use super::run::read;
@@ -18,25 +21,25 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// What is said of the trace that nothing was changed in.
-const UNSPOILT: &str = "the trace as it is";
+/// Name of the case without mutations.
+const UNSPOILT: &str = "the unmodified trace";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Fuzz {
-    /// Name of a bundled plugin, a project, or a component file
+    /// Bundled plugin name, project directory or component file
     plugin: String,
-    /// A trace in which the target passed
+    /// Trace of a passing check
     trace: PathBuf,
-    /// How many changed traces are tried beside the dead ones
+    /// Number of mutated traces to run, in addition to the dead targets
     #[arg(long, default_value_t = 1000)]
     runs: u32,
-    /// What the changes follow from; the same number makes the same changes
+    /// Random seed; the same seed gives the same mutations
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// A dead target that this plugin may pass, because it does not look at what is sent
-    #[arg(long, value_name = "WAY", value_enum)]
+    /// Kind of dead target that may pass, for a plugin that ignores the response
+    #[arg(long, value_name = "KIND", value_enum)]
     may_pass: Vec<Dead>,
-    /// Keep the first trace that broke a rule here
+    /// Save the first trace that violates a rule to this file
     #[arg(long = "save-trace", alias = "keep", value_name = "FILE")]
     keep: Option<PathBuf>,
     /// Print JSON
@@ -44,16 +47,16 @@ pub(crate) struct Fuzz {
     json: bool,
 }
 
-/// Ways in which a target is plainly dead.
+/// Kinds of dead target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Dead {
-    /// no connection is accepted
+    /// Connections are refused
     Refuses,
-    /// connections time out
+    /// Connections time out
     TimesOut,
-    /// connections are accepted and closed
+    /// Connections are accepted, then closed
     Closes,
-    /// every answer is noise of the same length
+    /// Every response is random bytes of the same length
     Noise,
 }
 
@@ -79,7 +82,7 @@ impl Dead {
     }
 }
 
-/// A rule that was broken.
+/// A case that violated a rule.
 struct Broken {
     what: String,
     why: String,
@@ -90,7 +93,7 @@ pub(super) fn run(fuzz: &Fuzz) -> Result<u8, Failure> {
     let trace = read(&fuzz.trace)?;
     let passed = |end: &End| matches!(end, End::Answer(said) if said["outcome"] == "passed" || said["outcome"] == "warning");
     if !matches!(trace.head.question, Question::Check(_)) || !passed(&trace.end) {
-        return Err(usage(format!("{}: must be of a health check that passed", fuzz.trace.display())));
+        return Err(usage(format!("{}: must be a trace of a health check that passed", fuzz.trace.display())));
     }
     let mut chance = StdRng::seed_from_u64(fuzz.seed);
     let mut changed: Vec<(String, bool, Trace)> = Vec::new();
@@ -123,7 +126,7 @@ async fn try_all(
     let (mut ends, mut broken) = (Ends::new(), Vec::new());
     let now = loaded.host.improvise(loaded.name(), &good).await.map_err(failed)?.trace.end;
     if !passed(&now) {
-        let why = format!("its target is well and does not pass any more: {}", in_words(&now));
+        let why = format!("its healthy target no longer passes: {}", in_words(&now));
         broken.push(Broken { what: UNSPOILT.into(), why, trace: good });
         return Ok((ends, broken));
     }
@@ -146,14 +149,15 @@ async fn try_all(
     Ok((ends, broken))
 }
 
-/// Where the good target does not pass: either the plugin or the trace is to be mended, and only the author knows which.
+/// Returns advice if the unmodified trace fails. Only the author knows whether the plugin or the trace is
+/// wrong.
 fn advice(fuzz: &Fuzz, broken: &[Broken]) -> Option<String> {
     broken.first().filter(|one| one.what == UNSPOILT)?;
     let (plugin, trace) = (&fuzz.plugin, fuzz.trace.display());
     Some(format!(
-        "nothing else was tried\n\
-         is the plugin wrong?  `muster plugin replay {plugin} {trace}` names the first step that it does otherwise\n\
-         is it right?          record a target that is well again: `muster plugin record {plugin} --target HOST:PORT --out {trace}`"
+        "no mutations were run\n\
+         if the plugin is wrong:  `muster plugin replay {plugin} {trace}` shows the first step that diverges\n\
+         if the trace is stale:   record a healthy target again: `muster plugin record {plugin} --target HOST:PORT --out {trace}`"
     ))
 }
 
@@ -168,14 +172,14 @@ fn in_words(end: &End) -> String {
     }
 }
 
-/// The same call, of a target that has died.
+/// Returns the trace as it would be with a dead target.
 fn dead(trace: &Trace, way: Dead, chance: &mut StdRng) -> Trace {
     let mut trace = trace.clone();
     way.illness().spoil(&mut trace.steps, |bytes| chance.fill(bytes));
     trace
 }
 
-/// One of the answers that hold bytes, changed in one way.
+/// Applies one random mutation to one response.
 fn change(trace: &Trace, chance: &mut StdRng) -> (String, Trace) {
     let mut trace = trace.clone();
     let holds = |step: &Step| step.output.as_ref().and_then(bytes_of).is_some_and(|bytes| !bytes.is_empty());
@@ -198,35 +202,35 @@ fn change(trace: &Trace, chance: &mut StdRng) -> (String, Trace) {
         }
         2 => {
             bytes.truncate(place);
-            "cut off"
+            "truncated"
         }
         3 => {
             bytes.drain(..place);
-            "begins late"
+            "prefix removed"
         }
         4 => {
             let again = bytes[place..].to_vec();
             bytes.extend(again);
-            "its end repeated"
+            "suffix repeated"
         }
         5 => {
             let mut noise = [0; 32];
             chance.fill(&mut noise);
             bytes.splice(place..place, noise);
-            "noise put in"
+            "random bytes inserted"
         }
         _ => {
             let edge = [0, 0x7f, 0x80, 0xff][chance.random_range(0..4_usize)];
             let end = (place + 4).min(bytes.len());
             bytes[place..end].fill(edge);
-            "four bytes at an edge of their range"
+            "four bytes set to a boundary value"
         }
     };
     trace.steps[at].output = Some(with_bytes(&output, &bytes));
     (format!("{} at step {}", what, at + 1), trace)
 }
 
-/// The bytes that came from the target: of a read, or the body of a response.
+/// Returns the bytes received from the target: a read or an HTTP response body.
 fn bytes_of(output: &Value) -> Option<Vec<u8>> {
     let ok = output.get("ok")?;
     read_bytes(ok).or_else(|| read_bytes(ok.get("body")?))
@@ -258,13 +262,14 @@ fn as_text(ends: &Ends, broken: &[Broken], fuzz: &Fuzz) -> String {
         format!("BROKEN    {}{more}: {}", first.what, first.why)
     }));
     lines.push(match broken.len() {
-        0 => format!("nothing broke, and no dead target passed (seed {seed})"),
+        0 => format!("no faults, and no dead target passed (seed {seed})"),
         count => advice(fuzz, broken).unwrap_or_else(|| format!("{count} broken (seed {seed})")),
     });
     lines.join("\n")
 }
 
-/// Runs that broke in the same way are one, by the first of them: one mistake shows in hundreds of answers.
+/// Groups runs by reason, since one bug shows up in hundreds of them. Returns the first of each group and its
+/// size.
 fn alike(broken: &[Broken]) -> Vec<(&Broken, usize)> {
     let is_run = |one: &Broken| one.what.starts_with("run ");
     let mut ways: Vec<(&Broken, usize)> = Vec::new();

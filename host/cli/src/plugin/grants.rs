@@ -1,4 +1,4 @@
-//! `muster plugin grant|revoke|grants`: what health checks may have and reach beyond their targets, on all members.
+//! `muster plugin grant|revoke|grants`: manages the cluster's host and secret grants for health checks.
 
 use super::super::node_api::Server;
 use super::super::{Failure, exit, print_line, runtime};
@@ -14,10 +14,10 @@ pub(crate) struct Change {
     /// Name of the health check
     #[arg(value_name = "NAME")]
     name: String,
-    /// Places beyond its targets: a name, an address or a network, with a port, ports (8000-8100) or "*"
+    /// Hosts other than its targets: a name, address or network with a port, a port range (8000-8100) or "*"
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Names of secrets that the settings of services may refer to for it
+    /// Names of the secrets that service settings may pass to it
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     secrets: Vec<String>,
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub(crate) struct Change {
 pub(crate) struct Grant {
     #[command(flatten)]
     change: Change,
-    /// Take back all that the cluster granted it before
+    /// Revoke all cluster-wide grants of the plugin
     #[arg(long)]
     clear: bool,
 }
@@ -37,14 +37,14 @@ pub(crate) struct Grant {
 pub(crate) struct Revoke {
     #[command(flatten)]
     change: Change,
-    /// Everything that the cluster granted it
+    /// Revoke all cluster-wide grants of the plugin
     #[arg(long, conflicts_with_all = ["hosts", "secrets"])]
     all: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Show {
-    /// Name of the health check; left out: all
+    /// Name of the health check [default: all]
     #[arg(value_name = "NAME")]
     name: Option<String>,
     /// Print JSON
@@ -73,7 +73,7 @@ pub(super) fn grant(grant: &Grant) -> Result<u8, Failure> {
         match (grant.clear, change.is_empty()) {
             (true, true) => change.ask("revoke", "&all=true").await,
             (true, false) => {
-                Err(Failure::new(exit::USAGE, "--clear takes everything back: without --hosts and --secrets"))
+                Err(Failure::new(exit::USAGE, "--clear revokes all grants and cannot be combined with --hosts or --secrets"))
             }
             (false, _) => change.ask("grant", "").await,
         }
@@ -102,7 +102,7 @@ pub(super) fn show(show: &Show) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Writing to a `String` does not fail.
+/// Formats a plugin's requested, granted and effective access.
 fn as_text(one: &Value) -> String {
     let name = one["name"].as_str().unwrap_or("-");
     let mut text = name.to_owned();
@@ -119,13 +119,13 @@ fn as_text(one: &Value) -> String {
     if sealed != "-" {
         let _ = write!(asks, " (sealed: {sealed})");
     }
-    let _ = write!(text, "\n  asks for        {asks}");
-    for (words, key) in [("by the file", "byFile"), ("by the cluster", "byCluster"), ("in force", "inForce")]
+    let _ = write!(text, "\n  requested       {asks}");
+    for (words, key) in [("node grants", "byFile"), ("cluster grants", "byCluster"), ("effective", "inForce")]
     {
         let (hosts, secrets) = (list(&one[key]["hosts"]), list(&one[key]["secrets"]));
         let _ = write!(text, "\n  {words:<15} hosts {hosts}; secrets {secrets}");
         if one[key]["taken"] == false {
-            text.push_str(" (not taken by this node: plugins.cluster-grants = false)");
+            text.push_str(" (ignored by this node: plugins.cluster-grants = false)");
         }
         let limits = one[key]["limits"].as_object().into_iter().flatten().filter(|(_, most)| !most.is_null());
         let limits: Vec<String> = limits.map(|(limit, most)| format!("{limit} {most}")).collect();
@@ -156,10 +156,10 @@ mod tests {
             "inForce": {"hosts": ["auth.example:443 within 10.0.0.0/8"], "secrets": ["one", "two"]},
         });
         let wanted = "PING\n  \
-            asks for        hosts auth.example:443; secrets in the settings token (sealed: token)\n  \
-            by the file     hosts -; secrets one; at most connections 4\n  \
-            by the cluster  hosts 10.0.0.0/8:443; secrets two\n  \
-            in force        hosts auth.example:443 within 10.0.0.0/8; secrets one, two";
+            requested       hosts auth.example:443; secrets in the settings token (sealed: token)\n  \
+            node grants     hosts -; secrets one; at most connections 4\n  \
+            cluster grants  hosts 10.0.0.0/8:443; secrets two\n  \
+            effective       hosts auth.example:443 within 10.0.0.0/8; secrets one, two";
         assert_eq!(as_text(&one), wanted);
     }
 }

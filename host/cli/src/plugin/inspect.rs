@@ -1,4 +1,4 @@
-//! `muster plugin inspect` and `list`: what a plugin is, without calling it.
+//! `muster plugin inspect` and `list`: describe plugins without running them.
 
 use super::{Failure, Found, failed, host, load_component, locate, pretty};
 use crate::{eprint_line, exit, print_line, runtime};
@@ -31,7 +31,7 @@ pub(super) fn list(config: Option<PathBuf>, json: bool) -> Result<u8, Failure> {
     let components = if config.is_some() {
         let selection = Selection::of(&settings(config)?).map_err(failed)?;
         for unused in &selection.passed_over {
-            eprint_line(&format!("warning: a node starts without this file: {}", unused.error));
+            eprint_line(&format!("warning: the node will skip this file: {}", unused.error));
         }
         selection.components
     } else {
@@ -53,13 +53,13 @@ fn settings(config: Option<PathBuf>) -> Result<Settings, Failure> {
     config.map_or_else(|| Ok(Settings::default()), load)
 }
 
-/// Who signed a plugin.
+/// The signatures of a plugin, for display.
 struct Signed {
-    /// digest of component and manifest together; none without a manifest
+    /// Digest of the component and manifest. `None` without a manifest.
     package: Option<String>,
-    /// a key, whether its signature is of these files, and what the operator calls it when it is trusted
+    /// Each key, whether its signature is valid, and its name if it is trusted.
     by: Vec<(PublicKey, bool, Option<String>)>,
-    /// said instead when there is no signature
+    /// Text to show when there are no signatures.
     instead: String,
 }
 
@@ -67,9 +67,9 @@ impl Signed {
     fn of(plugin: &str, trust: &Trust) -> Result<Self, Failure> {
         let none = |package, instead: &str| Self { package, by: Vec::new(), instead: instead.to_owned() };
         let path = match locate(plugin)? {
-            Found::Bundled(_) => return Ok(none(None, "needs none: it is part of this program")),
+            Found::Bundled(_) => return Ok(none(None, "not required for a bundled plugin")),
             Found::File(path) if !path.with_extension("toml").is_file() => {
-                return Ok(none(None, "none: there is no manifest that could be signed with it"));
+                return Ok(none(None, "none: a plugin without a manifest cannot be signed"));
             }
             Found::File(path) => path,
         };
@@ -79,7 +79,7 @@ impl Signed {
         let Some(text) = &package.signature else { return Ok(none(digest, "none")) };
         let signatures = match Signatures::parse(text) {
             Ok(signatures) => signatures,
-            Err(error) => return Ok(none(digest, &format!("cannot be used: {error}"))),
+            Err(error) => return Ok(none(digest, &format!("invalid signature file: {error}"))),
         };
         let by = signatures.iter();
         let by = by.map(|one| (one.key, one.is_of(&statement), trust.name(&one.key).map(str::to_owned)));
@@ -88,7 +88,7 @@ impl Signed {
 
     fn lines(&self) -> String {
         let line = |(key, good, name): &(PublicKey, bool, Option<String>)| match (good, name) {
-            (false, _) => format!("WRONG, is not of these files: {key}"),
+            (false, _) => format!("INVALID, does not match these files: {key}"),
             (true, Some(name)) => format!("{key}  trusted, {name}"),
             (true, None) => format!("{key}"),
         };
@@ -152,7 +152,7 @@ fn kind(kind: &SettingKind) -> String {
     }
 }
 
-/// What the manifest asks for, in its own words.
+/// Returns the requested grants in manifest syntax.
 fn grants(manifest: &Manifest) -> Vec<String> {
     let list = |names: &[String]| format!("{names:?}");
     let grants = &manifest.grants;
@@ -193,7 +193,7 @@ fn grants_json(manifest: &Manifest) -> Value {
     })
 }
 
-/// Those that the manifest leaves out, too: they hold.
+/// Returns the limits, including defaults.
 fn limits(manifest: &Manifest) -> Vec<String> {
     let limits = limits_json(manifest);
     let set = limits.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());

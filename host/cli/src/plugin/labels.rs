@@ -1,4 +1,4 @@
-//! `muster plugin label|unlabel|labels`: what push filters are told of subscribers, on all members.
+//! `muster plugin label|unlabel|labels`: manages the subscriber labels that push filters receive.
 
 use super::super::Failure;
 use super::super::node_api::Server;
@@ -9,10 +9,10 @@ use serde_json::{Map, Value};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Label {
-    /// Whom it is said of, such as 10.1.0.0/16; it replaces what was said of exactly that network
+    /// Subscriber network, such as 10.1.0.0/16; replaces the labels of exactly this network
     #[arg(value_name = "NETWORK")]
     network: String,
-    /// What is said, such as zone=a
+    /// Labels, such as zone=a
     #[arg(value_name = "NAME=VALUE", required = true, value_parser = pair)]
     labels: Vec<(String, String)>,
     #[command(flatten)]
@@ -21,7 +21,7 @@ pub(crate) struct Label {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Unlabel {
-    /// As it was written with `label`
+    /// Network, as passed to `label`
     #[arg(value_name = "NETWORK")]
     network: String,
     #[command(flatten)]
@@ -58,13 +58,13 @@ pub(super) fn show(show: &Show) -> Result<u8, Failure> {
     ask(&show.server, Method::GET, "labels", show.json, SHOWN)
 }
 
-const SHOWN: Shown = (as_text, "filters are told nothing of subscribers");
+const SHOWN: Shown = (as_text, "no subscriber labels are set");
 
 fn as_text(one: &Value) -> String {
     let pairs = one["labels"].as_object().into_iter().flatten();
     let labels: Vec<String> =
         pairs.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())).collect();
-    let by = if one["by"] == "cluster" { "on all members" } else { "by the file of this node" };
+    let by = if one["by"] == "cluster" { "on all members" } else { "from this node's settings" };
     format!("{:<20} {}; {by}", one["network"].as_str().unwrap_or("-"), labels.join(" "))
 }
 

@@ -1,53 +1,55 @@
-//! Projects in other languages than Rust: the files of `examples/probes`, as they were when this program was built, with
-//! the name filled in. What is built and compared there by the tests is what an author gets. Lookups and filters are built in the
-//! same way; only their source and their tests are others, which are in `sdk/templates/script`.
+//! Project templates for languages other than Rust.
+//!
+//! Health checks are embedded copies of `examples/probes` with the name substituted, so authors get exactly
+//! what the tests build. Lookups and filters share those build files; their sources and traces are in
+//! `sdk/templates/script`.
 
 use super::embedded::{self, File, files};
 use muster_core::plugin::PluginKind;
 
-/// A language that a plugin can be made in.
+/// Template files for one language.
 #[derive(Debug)]
 pub(super) struct Template {
-    /// for people
+    /// Display name.
     pub(super) title: &'static str,
-    /// as in the names of the examples
+    /// Identifier used in the names of the examples.
     word: &'static str,
-    /// what has to be installed
+    /// Tools that must be installed.
     pub(super) needs: &'static str,
-    /// how the example is built
+    /// Build files of the example.
     build: &'static [File],
-    /// its README
+    /// README of the example.
     readme: &'static str,
-    /// whether it is built with the tool
+    /// Whether the build needs `tool/`.
     tool: bool,
-    /// the example itself, with its manifest
+    /// Health check source and manifest.
     probe: &'static [File],
     lookup: &'static [File],
     filter: &'static [File],
-    /// why none can be made
+    /// Why push filters are not supported, if they are not.
     no_filter: Option<&'static str>,
-    /// what the manifests of the two say about limits
+    /// `[limits]` section for lookup and filter manifests.
     limits: &'static str,
-    /// its components import all that their world has, wanted or not
+    /// Whether components import their whole world, used or not.
     imports_all: bool,
 }
 
-/// What differs by kind of plugin, whatever the language.
+/// Language-independent template data for one plugin kind.
 struct Kind {
-    /// what such a plugin is called in names and sentences
+    /// Noun used in file names and prose.
     word: &'static str,
     world: &'static str,
-    /// as bindings call the world
+    /// Name of the world in generated bindings.
     snake: &'static str,
-    /// what it exports beside `about`
+    /// Interface exported in addition to `about`.
     interface: &'static str,
-    /// the one function in it
+    /// The only function of that interface.
     function: &'static str,
-    /// what it does
+    /// Description for the README.
     does: &'static str,
-    /// the project's tests
+    /// Traces that serve as the project's tests.
     traces: &'static [File],
-    /// what is the same in Rust
+    /// The Rust template of the same kind.
     rust: &'static embedded::Template,
     fuzz: &'static str,
 }
@@ -58,7 +60,7 @@ const TOOL: &[File] = files!("examples/probes":
     "tool/Cargo.toml",
     "tool/src/main.rs",
 );
-/// The interfaces that the examples are made for; every later host has them.
+/// The WIT version that the examples target. Every later host supports it.
 const WIT: &[File] = files!("wit/since_v0.1.0":
     "about.wit",
     "candidates.wit",
@@ -72,7 +74,7 @@ const WIT: &[File] = files!("wit/since_v0.1.0":
     "types.wit",
     "worlds.wit",
 );
-/// The world of lookups without the files that no manifest of theirs grants.
+/// The lookup world without the `files` import, which these manifests do not grant.
 const URL_LOOKUP: File =
     ("wit/url-lookup.wit", include_str!("../../../../sdk/templates/script/url-lookup.wit"));
 const EXAMPLES: &str = include_str!("../../../../examples/probes/README.md");
@@ -94,7 +96,7 @@ const PROBE: Kind = Kind {
         "traces/refused.trace",
     ),
     rust: &embedded::HEALTH_CHECK,
-    fuzz: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` changes the answers in a thousand ways.\n",
+    fuzz: "`muster plugin fuzz . traces/good-answer-in-pieces.trace` runs a thousand mutations of the responses.\n",
 };
 const LOOKUP: Kind = Kind {
     word: "lookup",
@@ -146,7 +148,7 @@ pub(super) const C: Template = Template {
 pub(super) const GO: Template = Template {
     title: "Go",
     word: "go",
-    needs: "Go, which fetches the version that is used, and cargo",
+    needs: "Go (it downloads the required version) and cargo",
     build: files!("examples/probes/go": "build", "go.mod"),
     readme: include_str!("../../../../examples/probes/go/README.md"),
     tool: true,
@@ -164,7 +166,7 @@ pub(super) const GO: Template = Template {
         "export_muster_plugin_filter/filter.go",
     ),
     no_filter: None,
-    limits: "\n[limits]\nmemory = \"64MiB\" # a runtime with a garbage collector of its own in every instance\n",
+    limits: "\n[limits]\nmemory = \"64MiB\" # every instance has its own runtime and garbage collector\n",
     imports_all: false,
 };
 pub(super) const JAVASCRIPT: Template = Template {
@@ -178,7 +180,7 @@ pub(super) const JAVASCRIPT: Template = Template {
     lookup: files!("sdk/templates/script/javascript": "lookup.js"),
     filter: &[],
     no_filter: Some(
-        "componentize-qjs does not give back what the host lends to a call (seen with 0.4.5 and 0.5.0), which ends every call",
+        "componentize-qjs does not release borrowed resources (seen with 0.4.5 and 0.5.0), so every call traps",
     ),
     limits: "",
     imports_all: true,
@@ -194,7 +196,7 @@ pub(super) const PYTHON: Template = Template {
     lookup: files!("sdk/templates/script/python": "lookup.py"),
     filter: files!("sdk/templates/script/python": "filter.py"),
     no_filter: None,
-    limits: "\n[limits]\nmemory = \"96MiB\" # an interpreter of its own in every instance\n",
+    limits: "\n[limits]\nmemory = \"96MiB\" # every instance has its own interpreter\n",
     imports_all: true,
 };
 
@@ -209,13 +211,13 @@ impl Kind {
 }
 
 impl Template {
-    /// Why there is no such project.
+    /// Returns why this language does not support `kind`, if it does not.
     pub(super) fn lacks(&self, kind: PluginKind) -> Option<String> {
         let why = self.no_filter.filter(|_| kind == PluginKind::PushFilter)?;
-        Some(format!("a push-filter cannot be made in {} yet: {why}; choose another --lang", self.title))
+        Some(format!("push filters are not supported in {} yet: {why}; choose another --lang", self.title))
     }
 
-    /// All files of the project `name`: paths below its folder, and texts.
+    /// Returns the relative path and content of every file of the project `name`.
     pub(super) fn project(&self, name: &str, kind: PluginKind) -> Vec<(String, String)> {
         let of = Kind::of(kind);
         let kept = |(path, text): &File| ((*path).to_owned(), (*text).to_owned());
@@ -251,13 +253,13 @@ impl Template {
         }
     }
 
-    /// A file of the example as one of the project: with its name, and with everything in one folder.
+    /// Substitutes the project's name into an example file and makes its paths self-contained.
     fn filled(&self, text: &str, name: &str) -> String {
         text.replace("{{name}}", name)
             .replace(&format!("LINE-{}", self.word.to_ascii_uppercase()), name)
             .replace(&format!("line-{}.", self.word), &format!("{name}."))
             .replace("\"LINE\"", &format!("\"{name}\""))
-            // the codes of its verdicts
+            // Verdict codes.
             .replace("\"line.", &format!("\"{name}."))
             .replace("`line.", &format!("`{name}."))
             .replace("/../common\"", "/common\"")
@@ -269,7 +271,7 @@ impl Template {
         self.imports_all && of.world == LOOKUP.world
     }
 
-    /// What is said of the probe, of this kind.
+    /// Rewrites text about the health check example for another plugin kind.
     fn told(&self, text: &str, of: &Kind) -> String {
         let world = if self.has_own_world(of) { "url-lookup" } else { of.world };
         text.replace(PROBE.world, world)
@@ -281,7 +283,7 @@ impl Template {
 
     fn readme(&self, name: &str, of: &Kind) -> String {
         let tool = if self.tool {
-            "`tool/` does what is needed of `wit-bindgen` and `wasm-tools`; it is compiled once, in about a minute.\n"
+            "`tool/` wraps the required parts of `wit-bindgen` and `wasm-tools`; it is compiled once, in about a minute.\n"
         } else {
             ""
         };
@@ -298,7 +300,7 @@ impl Template {
     }
 }
 
-/// From `start` on, up to `end` or the end of the text.
+/// Returns the text from `start` up to `end`, or to the end of `text`.
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     let Some(from) = text.find(start).and_then(|at| text.get(at..)) else { return text };
     from.get(start.len()..)
@@ -323,7 +325,7 @@ mod tests {
         project.iter().find(|(found, _)| found == path).map(|(_, text)| text.as_str()).unwrap()
     }
 
-    /// Every project that there is.
+    /// Returns a project for every supported language and kind.
     fn projects() -> impl Iterator<Item = (&'static Template, PluginKind, Vec<(String, String)>)> {
         let of = |kind| LANGUAGES.map(|language| (language, kind));
         let all = KINDS.into_iter().flat_map(of).filter(|(language, kind)| language.lacks(*kind).is_none());
@@ -337,7 +339,7 @@ mod tests {
             let folder = root.join(folder);
             let mut found = BTreeSet::new();
             on_disk(&folder, &folder, &mut found);
-            // made by running what is there
+            // Ignore build artifacts.
             found.retain(|path| !path.contains("__pycache__") && !path.starts_with("target/"));
             let embedded = embedded.iter().flat_map(|files| files.iter().map(|(path, _)| *path));
             let embedded: BTreeSet<_> = embedded.chain(besides.iter().copied()).map(str::to_owned).collect();
@@ -392,7 +394,7 @@ mod tests {
     fn all_but_one_can_be_made() {
         assert_eq!(projects().count(), 11);
         let why = JAVASCRIPT.lacks(PluginKind::PushFilter).unwrap();
-        assert!(why.starts_with("a push-filter cannot be made in JavaScript yet"), "{why}");
+        assert!(why.starts_with("push filters are not supported in JavaScript yet"), "{why}");
     }
 
     #[test]

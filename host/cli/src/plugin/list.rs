@@ -1,18 +1,18 @@
-//! A list of instances from a file, as a push filter sees it.
+//! Instance lists for running push filters from the command line.
 
 use muster_wasm::{Candidate, Candidates, Column};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Instances in a list.
+/// Maximum number of instances in a list.
 const MOST: usize = 100_000;
 
-/// See the module.
+/// Instances passed to a push filter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct List(Vec<Row>);
 
-/// One instance; what is left out is as of a healthy instance of the default cluster.
+/// One instance. The defaults describe a healthy instance in the default service cluster.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Row {
@@ -44,17 +44,17 @@ const fn yes() -> bool {
     true
 }
 
-/// Reads a list.
+/// Parses a JSON list of instances.
 pub(super) fn read(text: &str) -> Result<List, String> {
     let rows: Vec<Row> = serde_json::from_str(text).map_err(|error| error.to_string())?;
     if rows.len() > MOST {
-        return Err(format!("{} instances, at most {MOST} are read", rows.len()));
+        return Err(format!("{} instances exceed the limit of {MOST}", rows.len()));
     }
     Ok(List(rows))
 }
 
 impl List {
-    /// `count` healthy instances in three zones and two clusters.
+    /// Generates `count` instances in three zones and two service clusters.
     pub(super) fn made(count: u32, healthy: bool) -> Self {
         let row = |at: u32| Row {
             address: format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255),

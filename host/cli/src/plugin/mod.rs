@@ -1,4 +1,4 @@
-//! `muster plugin`: writing, building, looking at, trying and testing plugins, and their versions on a running node.
+//! `muster plugin`: plugin development tools, and management of plugins on a running node.
 
 mod ask;
 mod bench;
@@ -30,110 +30,115 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Make a project that builds and passes its own tests
+    /// Create a plugin project with passing tests
     ///
-    /// In Rust it needs nothing but cargo: the SDK comes with this program and has no dependencies. In another language
-    /// its README says what it needs; there are no push filters in JavaScript.
+    /// A Rust project needs only cargo: the SDK is included and has no dependencies. For other languages, the
+    /// project's README lists the prerequisites. JavaScript does not support push filters.
     New(new::New),
     /// Build a project into dist/NAME.wasm and its manifest dist/NAME.toml
     ///
-    /// With Cargo.toml by cargo, else by its script `build`, which leaves target/component.wasm. Projects of `new` with
-    /// the same MUSTER_TOOLCHAINS=FOLDER share what their scripts install.
+    /// Uses cargo if there is a Cargo.toml, and otherwise the project's `build` script, which must write
+    /// target/component.wasm. Generated projects with the same MUSTER_TOOLCHAINS=DIR share the tools that
+    /// their scripts install.
     Build(build::Build),
-    /// Show what a plugin is: world, interface version, imports, grants, size, digest, signatures, settings
+    /// Show a plugin's world, interface version, imports, grants, size, digest, signatures and settings
     Inspect {
-        /// Name of a bundled plugin, a project, or a component file with its manifest beside it (same name, .toml)
+        /// Bundled plugin name, project directory, or component file next to its manifest (same name, .toml)
         #[arg(value_name = "FILE|NAME")]
         plugin: String,
-        /// The settings whose plugins.trust-keys say who is trusted
+        /// Settings file whose plugins.trust-keys identify trusted signers
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Make a key to sign with
+    /// Generate a signing key
     ///
-    /// Prints the public key as it goes into the settings of the nodes that are to trust it.
+    /// Prints the public key in the form needed for the settings of the nodes that should trust it.
     Keygen(sign::Keygen),
-    /// Sign a plugin: NAME.sig, over the component and its manifest as they are
+    /// Sign a plugin's component and manifest, writing NAME.sig
     ///
-    /// A signature by another key stays, as long as it is of the same files.
+    /// Signatures by other keys are kept if they match the same files.
     Sign(sign::Sign),
-    /// Check the signatures of a plugin; without a key, whoever's they are
+    /// Verify a plugin's signatures; accepts any signer if no key is given
     ///
-    /// Exit code 1 when it is not signed, by none of the keys, or when anything was changed since.
+    /// Exits with 1 if the plugin is unsigned, is signed by none of the keys, or was modified after signing.
     Verify(sign::Verify),
-    /// Show what a version asks for that another does not: grants, imports, limits, settings
+    /// Compare the grants, imports, limits and settings of two versions
     ///
-    /// `+` is more, `-` is less, `~` is neither. Exit code 1 when it asks for more.
+    /// `+` marks an added capability, `-` a removed one and `~` any other change. Exits with 1 if the new
+    /// version requests additional capabilities.
     Diff(diff::Diff),
-    /// Put plugins with their manifests and signatures into one file, for where there is no network
+    /// Pack plugins with their manifests and signatures into a bundle for offline transfer
     ///
-    /// The file is an OCI image layout, so registry tools read it, too. The same plugins make the same file.
+    /// The bundle is an OCI image layout, which registry tools can read. The output is reproducible.
     Pack(ship::Pack),
-    /// Take plugins out of such a file
+    /// Extract plugins from a bundle
     ///
-    /// What was changed after it was signed is refused; with --key or --config, what nobody signed who is trusted.
+    /// Rejects plugins that were modified after signing. With --key or --config, also rejects plugins without
+    /// a trusted signature.
     Unpack(ship::Unpack),
-    /// Send a plugin to an OCI registry, and print the reference that pull takes
+    /// Push a plugin to an OCI registry and print the reference to pull
     Push(ship::Push),
-    /// Fetch a plugin from an OCI registry, by its digest; refused as by unpack
+    /// Pull a plugin from an OCI registry by digest and verify it like unpack
     Pull(ship::Pull),
-    /// List the bundled plugins, and with --config those of the settings
+    /// List the bundled plugins and, with --config, those in the plugin directory
     List {
-        /// The settings whose plugins.directory is listed too
+        /// Settings file whose plugins.directory is also listed
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
         /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Call a plugin once and show every host call, time and cost
+    /// Call a plugin once and show its host calls, duration and resource use
     Run(run::Run),
-    /// The same, and keep all that happened as a trace
+    /// Call a plugin once and save the call as a trace
     Record(run::Record),
-    /// Check that a plugin keeps to the rules: deadlines, memory, settings, secrets; for its author's CI
+    /// Run the conformance checks: deadlines, memory, settings and secrets
     ///
-    /// Each check has a name. Exit code 0 when all are kept, 1 when one is not.
+    /// Suitable for CI. Exits with 0 if all checks pass, and 1 otherwise.
     Check(check::Check),
-    /// Change a trace in many ways: the plugin must neither break nor find a dead target healthy, nor the good one dead
+    /// Fuzz a health check with mutations of a trace, looking for faults and wrong verdicts
     Fuzz(fuzz::Fuzz),
-    /// Measure loading and calling
+    /// Measure load time and call latency
     Bench(bench::Bench),
-    /// Bring a new version to a running node: it is stored, tried beside the active one, and then takes its place
+    /// Install a new version on a running node and start its rollout
     Install(versions::Install),
-    /// Move the version on its way on: to its next stage, or at once to the last
+    /// Promote the candidate to its next stage, or directly to active
     Rollout(versions::Promote),
-    /// Give up the version on its way, or go back to the version before the active one
+    /// Abort the rollout, or revert to the previous version
     Rollback(versions::Named),
-    /// Have a plugin not called: what it checks keeps its health, until --release
+    /// Stop calling a plugin until --release; its instances keep their current health
     Quarantine(versions::Quarantine),
-    /// Let a health check reach places and have secrets beyond its targets, on all members and at once
+    /// Grant a health check access to hosts and secrets, on all members
     ///
-    /// In force is what its manifest asks for, too. Prints both sides and what they come to.
+    /// A grant takes effect immediately, but only as far as the plugin's manifest requests it. Prints the
+    /// requested, granted and effective access.
     Grant(grants::Grant),
-    /// Take such grants back; those of [plugins.grants.NAME] in the settings of a node stay
+    /// Revoke cluster-wide grants; [plugins.grants.NAME] in a node's settings is unaffected
     Revoke(grants::Revoke),
-    /// Show what health checks ask for, what is granted by the file and by the cluster, and what is in force
+    /// Show the requested, granted and effective access of health checks
     Grants(grants::Show),
-    /// Have a push filter narrow the lists of services, on all members and at once
+    /// Bind a push filter to services, on all members
     ///
-    /// The narrowest one that fits a service is used, and no other. Prints all that are in force then.
+    /// Takes effect immediately. Only the most specific binding that matches a service applies. Prints the
+    /// effective bindings.
     Bind(filters::Bind),
-    /// Free lists from a push filter that was bound to exactly them; those of [[filter]] in the settings of a node stay
+    /// Remove the binding with exactly this scope; [[filter]] in a node's settings is unaffected
     Unbind(filters::Unbind),
-    /// Show which push filters narrow which lists
+    /// List push filter bindings
     Filters(filters::Show),
-    /// Have push filters told something of the subscribers in a network, on all members
+    /// Set the labels that push filters see for subscribers in a network, on all members
     Label(labels::Label),
-    /// Take that back
+    /// Remove the subscriber labels of a network
     Unlabel(labels::Unlabel),
-    /// Show what push filters are told of subscribers
+    /// List subscriber labels
     Labels(labels::Show),
-    /// Show the versions of the plugins of a running node, and how they are doing
+    /// Show plugin versions, rollouts and call statistics of a running node
     Status(versions::Status),
-    /// Make the calls of traces again; fails at the first thing that the plugin does otherwise
+    /// Replay traces; fails at the first step where the plugin diverges
     Replay(run::Replay),
 }
 
@@ -174,18 +179,18 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     }
 }
 
-/// Loads the plugin that the command line names: a bundled one, a project's, else a file.
+/// Loads a bundled plugin, a project's component or a component file.
 pub(super) async fn load(plugin: &str) -> Result<(PluginHost, PluginInfo), Failure> {
     let (host, _, info) = load_component(plugin).await?;
     Ok((host, info))
 }
 
-/// The same, with what was loaded.
+/// Like [`load`], but also returns the component.
 async fn load_component(plugin: &str) -> Result<(PluginHost, Component, PluginInfo), Failure> {
     load_granted(plugin, &Settings::default()).await
 }
 
-/// The same in a host with the grants, the bounds and the name server of these settings.
+/// Loads a plugin into a host with the grants, limits and name server from `settings`.
 async fn load_granted(
     plugin: &str,
     settings: &Settings,
@@ -203,7 +208,7 @@ async fn load_granted(
 
 async fn load_one(host: &PluginHost, component: Component) -> Result<PluginInfo, Failure> {
     let mut infos = plugins::load(host, vec![component]).await.map_err(failed)?;
-    infos.pop().ok_or_else(|| Failure::new(exit::FAILED, "nothing was loaded"))
+    infos.pop().ok_or_else(|| Failure::new(exit::FAILED, "no plugin was loaded"))
 }
 
 fn host() -> Result<PluginHost, Failure> {
@@ -226,15 +231,15 @@ fn usage(error: impl std::fmt::Display) -> Failure {
     Failure::new(exit::USAGE, error)
 }
 
-/// What the command line means by a plugin.
+/// Where a plugin argument resolves to.
 enum Found {
-    /// part of this program
+    /// Bundled with this binary.
     Bundled(Box<Component>),
-    /// a component file
+    /// A component file.
     File(PathBuf),
 }
 
-/// A bundled plugin, else that of a project, else a file.
+/// Resolves a plugin argument: first as a bundled name, then as a project, then as a file.
 fn locate(plugin: &str) -> Result<Found, Failure> {
     let mut bundled = plugins::bundled().map_err(failed)?;
     if let Some(at) = bundled.iter().position(|one| one.manifest.plugin.name == plugin) {
@@ -247,7 +252,7 @@ fn locate(plugin: &str) -> Result<Found, Failure> {
     if !path.is_file() {
         let names: Vec<_> = bundled.iter().map(|one| one.manifest.plugin.name.as_str()).collect();
         let text =
-            format!("{plugin:?} is neither a file nor a bundled plugin; those are: {}", names.join(", "));
+            format!("{plugin:?} is neither a file nor a bundled plugin; the bundled plugins are: {}", names.join(", "));
         return Err(usage(text));
     }
     Ok(Found::File(path))
@@ -261,7 +266,7 @@ fn find(plugin: &str) -> Result<Component, Failure> {
     }
 }
 
-/// A component that nobody wrote a manifest for yet: it gets what its kind may have, and its own name.
+/// Reads a component without a manifest, giving it the default grants of its kind.
 fn without_manifest(path: &Path) -> Result<Component, Failure> {
     let wasm = plugins::read_component(path).map_err(failed)?;
     let refused = |error| failed(format!("{}: {error}", path.display()));

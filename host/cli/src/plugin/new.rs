@@ -1,4 +1,4 @@
-//! `muster plugin new`: a project that builds and passes its own tests.
+//! `muster plugin new`: creates a plugin project.
 
 use super::embedded::{self, File, Template};
 use super::{Failure, failed, languages, usage};
@@ -11,17 +11,17 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct New {
-    /// The word that selects the plugin, and the name of the folder: letters, digits and dashes
+    /// Name of the plugin and its directory: letters, digits and dashes
     #[arg(value_parser = name)]
     name: String,
-    /// What it is
+    /// Kind of plugin
     #[arg(long, value_enum)]
     kind: Kind,
-    /// Language
+    /// Programming language
     #[arg(long, value_enum, default_value = "rust")]
     lang: Language,
-    /// Rust: use the SDK in this folder instead of a copy of the one that this program brings
-    #[arg(long, value_name = "FOLDER")]
+    /// Rust: use the SDK in this directory instead of a copy of the bundled one
+    #[arg(long, value_name = "DIR")]
     sdk: Option<PathBuf>,
 }
 
@@ -78,20 +78,20 @@ fn name(text: &str) -> Result<String, String> {
     if first && rest && !text.ends_with('-') && text.len() <= 64 {
         return Ok(text.to_owned());
     }
-    Err("a name begins with a letter and has at most 64 letters, digits and dashes".into())
+    Err("a name must begin with a letter and have at most 64 letters, digits and dashes".into())
 }
 
 pub(super) fn run(new: &New) -> Result<u8, Failure> {
     let other = new.lang.template();
     if let Some(template) = other.filter(|_| new.sdk.is_some()) {
-        return Err(usage(format!("--sdk is for Rust; in {} there is no SDK", template.title)));
+        return Err(usage(format!("--sdk applies only to Rust; there is no SDK for {}", template.title)));
     }
     if let Some(why) = other.and_then(|template| template.lacks(new.kind.kind())) {
         return Err(usage(why));
     }
     let root = PathBuf::from(&new.name);
     if root.exists() {
-        return Err(usage(format!("{} is there already; choose another name", root.display())));
+        return Err(usage(format!("{} already exists; choose another name", root.display())));
     }
     let sdk = new.sdk.as_deref().map(sdk_of).transpose()?;
     let written = match other {
@@ -103,7 +103,7 @@ pub(super) fn run(new: &New) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// What to type now.
+/// Returns the instructions printed after a project is created.
 fn next(new: &New) -> String {
     let (name, kind) = (&new.name, new.kind.kind().world());
     match new.lang.template() {
@@ -111,16 +111,17 @@ fn next(new: &New) -> String {
             "{name}/ is a {kind} plugin. Next:\n\n  cd {name}\n  cargo test\n  muster plugin build\n  muster plugin check dist/{name}.wasm"
         ),
         Some(template) => format!(
-            "{name}/ is a {kind} plugin in {}. To build it takes {}. Next:\n\n  cd {name}\n  muster plugin build\n  muster plugin replay . traces/*.trace\n  muster plugin check .",
+            "{name}/ is a {kind} plugin in {}. Building it requires {}. Next:\n\
+             \n  cd {name}\n  muster plugin build\n  muster plugin replay . traces/*.trace\n  muster plugin check .",
             template.title, template.needs
         ),
     }
 }
 
-/// The folder as cargo finds it from anywhere.
+/// Returns the absolute path of the SDK directory.
 fn sdk_of(folder: &Path) -> Result<PathBuf, Failure> {
     let whole = folder.canonicalize().ok().filter(|folder| folder.join("Cargo.toml").is_file());
-    whole.ok_or_else(|| usage(format!("--sdk {}: no Cargo.toml there", folder.display())))
+    whole.ok_or_else(|| usage(format!("--sdk {}: no Cargo.toml found", folder.display())))
 }
 
 type Unwritten = (PathBuf, io::Error);
@@ -154,7 +155,7 @@ fn write(new: &New, root: &Path, sdk: Option<&Path>) -> Result<(), Unwritten> {
     all(embedded::WIT, &copy.join("wit"))
 }
 
-/// The files of a project in another language than Rust. Its script can be run.
+/// Writes a non-Rust project and makes its scripts executable.
 fn write_other(files: &[(String, String)], root: &Path) -> Result<(), Unwritten> {
     for (path, text) in files {
         let path = root.join(path);
@@ -179,11 +180,11 @@ fn filled(text: &str, new: &New, sdk: Option<&Path>) -> String {
         .replace("{{type}}", &type_name(&new.name))
         .replace("{{kind}}", new.kind.kind().world())
         .replace("{{version}}", env!("CARGO_PKG_VERSION"))
-        // a path in TOML: what TOML gives a meaning to is escaped
+        // Escape the path for a TOML string.
         .replace("{{sdk}}", &sdk.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// `redis-role` as a Rust type: `RedisRole`.
+/// Converts a name such as `redis-role` to a Rust type name, `RedisRole`.
 fn type_name(name: &str) -> String {
     let capital = |part: &str| {
         let lower = part.to_ascii_lowercase();
@@ -194,7 +195,7 @@ fn type_name(name: &str) -> String {
             .unwrap_or_default()
     };
     let name: String = name.split('-').map(capital).collect();
-    // names of the SDK's prelude, and of Rust's
+    // Names in the SDK and standard preludes.
     let taken = [
         "Answer",
         "Box",
@@ -263,7 +264,7 @@ mod tests {
         let rust = next(&asked("new redis --kind push-filter"));
         assert!(rust.contains("redis/ is a push-filter plugin") && rust.contains("cargo test"), "{rust}");
         let c = next(&asked("new redis --kind health-check --lang c"));
-        for part in ["plugin in C. To build it takes clang", "muster plugin replay . traces/*.trace"] {
+        for part in ["plugin in C. Building it requires clang", "muster plugin replay . traces/*.trace"] {
             assert!(c.contains(part), "{c}");
         }
         assert!(!c.contains("cargo test"), "{c}");
@@ -272,7 +273,7 @@ mod tests {
     #[test]
     fn only_rust_has_an_sdk() {
         let refused = run(&asked("new mine --kind health-check --lang go --sdk x")).unwrap_err();
-        assert!(refused.message().contains("--sdk is for Rust; in Go there is no SDK"));
+        assert!(refused.message().contains("--sdk applies only to Rust; there is no SDK for Go"));
     }
 
     #[test]

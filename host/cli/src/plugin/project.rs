@@ -1,4 +1,4 @@
-//! What a folder needs to be a project, and where things are in it.
+//! Layout of a plugin project.
 
 use super::{Failure, failed, usage};
 use muster_base::secret::variable;
@@ -7,11 +7,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The manifest of a project.
+/// File name of the manifest.
 pub(super) const MANIFEST: &str = "plugin.toml";
-/// What builds a project that is not in Rust; for its author to write as he likes.
+/// Build script of a non-Rust project.
 const SCRIPT: &str = "build";
-/// Where it leaves the component.
+/// Where the build script writes the component.
 const LEFT: &str = "target/component.wasm";
 
 /// How a project is built.
@@ -21,7 +21,7 @@ pub(super) enum Toolchain {
     Script { script: PathBuf, left: PathBuf },
 }
 
-/// By what there is in its folder.
+/// Detects the toolchain from the project's files.
 pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
     if root.join("Cargo.toml").is_file() {
         return Ok(Toolchain::Cargo);
@@ -32,28 +32,29 @@ pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
         return Ok(Toolchain::Script { script, left: whole.join(LEFT) });
     }
     Err(usage(format!(
-        "{}: a project has either Cargo.toml or a script `{SCRIPT}` that makes {LEFT}; `muster plugin new NAME --kind … --lang …` makes one with all it needs",
+        "{}: a project needs either Cargo.toml or a script `{SCRIPT}` that writes {LEFT}; create one \
+         with `muster plugin new NAME --kind … --lang …`",
         root.display()
     )))
 }
 
-/// The manifest of a project.
+/// Reads the project's manifest.
 pub(super) fn manifest(root: &Path) -> Result<Manifest, Failure> {
     let path = root.join(MANIFEST);
     let text = fs::read_to_string(&path).map_err(|error| {
-        usage(format!("{}: {error}; `muster plugin new NAME --kind …` makes a project", path.display()))
+        usage(format!("{}: {error}; create a project with `muster plugin new NAME --kind …`", path.display()))
     })?;
     Manifest::parse(&text).map_err(|error| usage(format!("{}: {error}", path.display())))
 }
 
-/// Where the component of a project is kept.
+/// Returns the path of the project's built component.
 pub(super) fn component_of(root: &Path) -> Result<PathBuf, Failure> {
     Ok(root.join("dist").join(format!("{}.wasm", manifest(root)?.plugin.name)))
 }
 
-/// Runs the script; gives the component that it left.
+/// Runs the build script and returns the path of the component.
 pub(super) fn run_script(script: &Path, left: PathBuf) -> Result<PathBuf, Failure> {
-    // what an earlier run left is not what this one makes
+    // Remove stale output from an earlier run.
     match fs::remove_file(&left) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             return Err(failed(format!("{}: {error}", left.display())));
@@ -70,7 +71,7 @@ pub(super) fn run_script(script: &Path, left: PathBuf) -> Result<PathBuf, Failur
         return Err(failed(format!("the project does not build: {}: {status}", script.display())));
     }
     if !left.is_file() {
-        return Err(failed(format!("{} made no {LEFT}", script.display())));
+        return Err(failed(format!("{} did not produce {LEFT}", script.display())));
     }
     Ok(left)
 }
@@ -79,23 +80,23 @@ fn not_run(script: &Path, error: &io::Error) -> Failure {
     let shown = script.display();
     failed(match error.kind() {
         io::ErrorKind::PermissionDenied => format!("cannot run {shown}: {error}; run: chmod +x {shown}"),
-        // the script is there
+        // The script exists, so its interpreter is missing.
         io::ErrorKind::NotFound => {
-            format!("cannot run {shown}: the program that its first line names is not there; install bash")
+            format!("cannot run {shown}: the interpreter in its first line was not found; install bash")
         }
         _ => format!("cannot run {shown}: {error}"),
     })
 }
 
-/// Where compiled code of this component is kept, if it is that of a project: its author runs one command after the
-/// other. Never in the project itself, which may come from somebody else.
+/// Returns the compilation cache directory if the component belongs to a project, whose author loads it
+/// repeatedly. The cache is never inside the project, which may be untrusted.
 pub(super) fn compiled(component: &Path) -> Option<PathBuf> {
     let dist = component.canonicalize().ok()?.parent()?.to_owned();
     let built = dist.ends_with("dist") && dist.parent()?.join(MANIFEST).is_file();
     built.then(|| cache_of_user(variable("XDG_CACHE_HOME"), variable("HOME"))).flatten()
 }
 
-/// As the XDG base directory specification has it: a path that is not absolute does not count.
+/// Follows the XDG base directory specification, which ignores relative paths.
 fn cache_of_user(xdg: Option<String>, home: Option<String>) -> Option<PathBuf> {
     let absolute = |path: Option<String>| path.map(PathBuf::from).filter(|path| path.is_absolute());
     let caches = absolute(xdg).or_else(|| absolute(home).map(|home| home.join(".cache")))?;
@@ -140,7 +141,7 @@ mod tests {
     #[test]
     fn only_what_this_run_of_the_script_left_counts() {
         assert_eq!(built("#!/bin/sh\nprintf new > target/component.wasm\n").unwrap(), b"new");
-        assert!(built("#!/bin/sh\n").unwrap_err().contains("made no target/component.wasm"));
+        assert!(built("#!/bin/sh\n").unwrap_err().contains("did not produce target/component.wasm"));
         assert!(built("#!/bin/sh\nexit 3\n").unwrap_err().contains("exit status: 3"));
     }
 

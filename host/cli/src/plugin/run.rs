@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Run {
     #[command(flatten)]
     ask: Ask,
-    /// Take all answers from this trace instead of a live target
+    /// Replay this trace instead of calling a live target
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
     trace: Option<PathBuf>,
     /// Print JSON
@@ -22,19 +22,19 @@ pub(crate) struct Run {
 pub(crate) struct Record {
     #[command(flatten)]
     ask: Ask,
-    /// Where to keep the trace; what is there is written over
+    /// Trace file to write; overwritten if it exists
     #[arg(long, short, value_name = "FILE")]
     out: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Replay {
-    /// Name of a bundled plugin, a project, or a component file
+    /// Bundled plugin name, project directory or component file
     plugin: String,
-    /// What `record` kept, or somebody wrote; of several, each gets one line
+    /// Recorded or handwritten traces; with several, prints one line each
     #[arg(required = true)]
     trace: Vec<PathBuf>,
-    /// Print JSON, of several as a list
+    /// Print JSON; an array for several traces
     #[arg(long)]
     json: bool,
 }
@@ -58,7 +58,7 @@ pub(super) fn record(record: &Record) -> Result<u8, Failure> {
     if !trial.trace.head.withheld.is_empty() {
         let keys = trial.trace.head.withheld.join(", ");
         print_line(&format!(
-            "{:<9} {keys}: neither the secret nor what was sent is in the trace",
+            "{:<9} {keys}: the trace contains neither the secret nor the data sent",
             "withheld"
         ));
     }
@@ -69,7 +69,7 @@ pub(super) fn replay(replay: &Replay) -> Result<u8, Failure> {
     again(&replay.plugin, &replay.trace, replay.json)
 }
 
-/// What came of a trace.
+/// Result of replaying one trace.
 struct Replayed<'a> {
     file: &'a Path,
     trace: Trace,
@@ -108,18 +108,18 @@ fn show(one: &Replayed<'_>, name: &str, json: bool) {
         return;
     }
     let head = &one.trace.head;
-    let build = if one.trial.trace.head.sha256 == head.sha256 { "the same build" } else { "another build" };
+    let build = if one.trial.trace.head.sha256 == head.sha256 { "the same build" } else { "a different build" };
     let withheld =
-        if head.withheld.is_empty() { "" } else { " (what was sent was withheld, so it was not compared)" };
+        if head.withheld.is_empty() { "" } else { " (the data sent was withheld and not compared)" };
     print_line(&if head.scripted {
-        format!("{:<9} {name} did as the script says{withheld}", "replay")
+        format!("{:<9} {name} matched the scripted trace{withheld}", "replay")
     } else {
-        format!("{:<9} {build} of {name} did the same again{withheld}", "replay")
+        format!("{:<9} {build} of {name} matched the trace{withheld}", "replay")
     });
 }
 
 impl Replayed<'_> {
-    /// `ok` or `OTHER`, the trace, and how the call ended.
+    /// Formats a summary line: `ok` or `OTHER`, the file, and the outcome.
     fn line(&self) -> String {
         let word = if self.trial.diverged.is_some() { "OTHER" } else { "ok" };
         let end = match &self.trial.trace.end {
@@ -135,12 +135,12 @@ impl Replayed<'_> {
     }
 }
 
-/// A trace from its file.
+/// Reads and parses a trace file.
 pub(super) fn read(file: &Path) -> Result<Trace, Failure> {
     let refused = |error: &dyn std::fmt::Display| usage(format!("{}: {error}", file.display()));
     let size = std::fs::metadata(file).map_err(|error| refused(&error))?.len();
     if size > MAX_TRACE as u64 {
-        return Err(refused(&format!("a trace has at most {MAX_TRACE} bytes")));
+        return Err(refused(&format!("the trace exceeds the limit of {MAX_TRACE} bytes")));
     }
     let text = std::fs::read_to_string(file).map_err(|error| refused(&error))?;
     Trace::parse(&text).map_err(|error| refused(&error))

@@ -1,4 +1,4 @@
-//! `muster plugin pack`, `unpack`, `push` and `pull`: plugins on their way.
+//! `muster plugin pack`, `unpack`, `push` and `pull`: plugin distribution.
 
 use super::sign::{Trusting, file_of, put};
 use super::{Failure, failed, load_component, usage};
@@ -14,17 +14,17 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Pack {
-    /// Component files with their manifests, and signatures if there are any, beside them; or projects
+    /// Project directories, or component files next to their manifests and any signatures
     #[arg(value_name = "FILE", required = true)]
     plugins: Vec<String>,
-    /// The bundle; what is there is written over
+    /// Bundle to write; overwritten if it exists
     #[arg(long, short, value_name = "FILE")]
     out: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Unpack {
-    /// What `pack` made, or another OCI image layout in a tar file that holds plugins
+    /// Bundle from `pack`, or another OCI image layout tar file that contains plugins
     bundle: PathBuf,
     #[command(flatten)]
     place: Place,
@@ -32,10 +32,10 @@ pub(crate) struct Unpack {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Push {
-    /// A component file with its manifest, and its signatures if there are any, beside it; or a project
+    /// Project directory, or component file next to its manifest and any signatures
     #[arg(value_name = "FILE")]
     plugin: String,
-    /// Where it goes: HOST[:PORT]/REPOSITORY[:TAG]
+    /// Destination: HOST[:PORT]/REPOSITORY[:TAG]
     reference: Reference,
     #[command(flatten)]
     access: Access,
@@ -43,7 +43,7 @@ pub(crate) struct Push {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Pull {
-    /// What `push` printed: HOST[:PORT]/REPOSITORY[:TAG]@sha256:HEX
+    /// Reference printed by `push`: HOST[:PORT]/REPOSITORY[:TAG]@sha256:HEX
     reference: Reference,
     #[command(flatten)]
     access: Access,
@@ -51,32 +51,32 @@ pub(crate) struct Pull {
     place: Place,
 }
 
-/// Where plugins are put.
+/// Where plugins are written.
 #[derive(Debug, clap::Args)]
 struct Place {
-    /// The folder for NAME.wasm, NAME.toml and NAME.sig, such as a node's plugins.directory
-    #[arg(long, short, value_name = "FOLDER", default_value = ".")]
+    /// Directory for NAME.wasm, NAME.toml and NAME.sig, such as a node's plugins.directory
+    #[arg(long, short, value_name = "DIR", default_value = ".")]
     directory: PathBuf,
-    /// Write over another version of the same name
+    /// Overwrite a different version with the same name
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
     trusting: Trusting,
 }
 
-/// How a registry is reached.
+/// Connection options for a registry.
 #[derive(Debug, clap::Args)]
 struct Access {
-    /// Without TLS, for a registry on this machine
+    /// Connect without TLS, for a local registry
     #[arg(long)]
     plain_http: bool,
-    /// Authorities beside the public ones, in PEM
+    /// PEM file with additional CA certificates
     #[arg(long, value_name = "FILE", conflicts_with = "plain_http")]
     ca: Option<PathBuf>,
-    /// Who asks
+    /// Registry user name
     #[arg(long, requires = "password_file")]
     user: Option<String>,
-    /// Their password or token
+    /// File with the password or token
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
 }
@@ -119,7 +119,7 @@ pub(super) fn unpack(unpack: &Unpack) -> Result<u8, Failure> {
 pub(super) fn push(push: &Push) -> Result<u8, Failure> {
     let Reference { tag, digest, .. } = &push.reference;
     if digest.is_some() {
-        return Err(usage("push takes no digest: it says which one comes of the files"));
+        return Err(usage("the reference must not contain a digest: push computes it from the files"));
     }
     let (plugin, inspection) = ready(&push.plugin)?;
     let artifact = Artifact::of(&plugin, &inspection).map_err(failed)?;
@@ -138,18 +138,18 @@ pub(super) fn pull(pull: &Pull) -> Result<u8, Failure> {
     pull.place.keep_all(&[plugin])
 }
 
-/// A plugin as it would be taken by a node; one that would not is not shipped.
+/// Loads a plugin as a node would, so that an invalid one is not distributed.
 fn ready(plugin: &str) -> Result<(Named, Inspection), Failure> {
     let path = file_of(plugin)?;
     let (_, _, info) = runtime()?.block_on(load_component(&path.to_string_lossy()))?;
     let package = Package::read(&path).map_err(failed)?;
     let named = Named::new(package).map_err(|error| failed(format!("{}: {error}", path.display())))?;
-    // a signature that is wrong already would only be found by whoever gets it
+    // Catch an invalid signature here rather than at the recipient.
     judged(&Trust::requiring(Vec::new()), &named)?;
     Ok((named, info.inspection))
 }
 
-/// Who signed it, in a few words.
+/// Applies the trust policy and describes the signers.
 fn judged(trust: &Trust, plugin: &Named) -> Result<String, Failure> {
     let standing = trust.admit(&plugin.package, Source::Installed);
     let refused = |error| failed(format!("{}: {error}", plugin.name));
@@ -161,13 +161,13 @@ fn judged(trust: &Trust, plugin: &Named) -> Result<String, Failure> {
         Standing::Tolerated { signers, .. } if signers.is_empty() => "not signed".into(),
         Standing::Tolerated { signers, .. } => {
             let signers = signers.iter().map(ToString::to_string).collect();
-            format!("signed by {}, whom nobody here is told to trust", list(signers))
+            format!("signed by {} (not trusted)", list(signers))
         }
     })
 }
 
 impl Place {
-    /// Keeps all or, when one is refused, none.
+    /// Writes all plugins, or none if any is rejected.
     fn keep_all(&self, plugins: &[Named]) -> Result<u8, Failure> {
         let trust = self.trusting.trust()?;
         let standings = plugins.iter().map(|plugin| judged(&trust, plugin)).collect::<Result<Vec<_>, _>>()?;
@@ -175,7 +175,7 @@ impl Place {
         for plugin in plugins {
             if !names.insert(&plugin.name) {
                 return Err(failed(format!(
-                    "two plugins are called {}; their files would be the same",
+                    "two plugins are named {}; their files would collide",
                     plugin.name
                 )));
             }
@@ -195,7 +195,7 @@ impl Place {
         self.directory.join(format!("{}.{extension}", plugin.name))
     }
 
-    /// Nothing of another version is written over unless that is asked for.
+    /// Fails if a different version exists and `--replace` was not given.
     fn may_keep(&self, plugin: &Named) -> Result<(), Failure> {
         let component = self.path(plugin, "wasm");
         let there = ["wasm", "toml", "sig"].iter().any(|extension| self.path(plugin, extension).exists());
@@ -205,13 +205,13 @@ impl Place {
         }
         let path = component.display();
         Err(usage(format!(
-            "another version of {} is there already. See what the new one asks for more (unpack it elsewhere, then \
-             muster plugin diff {path} NEW), and write over it with --replace",
+            "a different version of {} already exists. Review the new version's capabilities (unpack \
+             it elsewhere, then run muster plugin diff {path} NEW), and overwrite it with --replace",
             component.display()
         )))
     }
 
-    /// The component comes last: a folder is looked through by its components.
+    /// Writes the component last, because directory scans look for components.
     fn keep(&self, plugin: &Named) -> Result<PathBuf, Failure> {
         let Package { wasm, manifest, signature } = &plugin.package;
         let file = self.path(plugin, "sig");

@@ -9,39 +9,39 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Keygen {
-    /// Where to keep the private key; the public one goes beside it, with .pub
+    /// File for the private key; the public key is written next to it, with .pub appended
     file: PathBuf,
-    /// What the key is called; it stands after the public key and is for people [default: name of the file]
+    /// Descriptive name, written after the public key [default: the file name]
     #[arg(long)]
     name: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Sign {
-    /// A component file with its manifest beside it, or a project
+    /// Project directory, or component file next to its manifest
     #[arg(value_name = "FILE")]
     plugin: String,
-    /// File of the private key: of `muster plugin keygen`, or of `openssl genpkey -algorithm ed25519`
+    /// Private key file from `muster plugin keygen` or `openssl genpkey -algorithm ed25519`
     #[arg(long, value_name = "FILE")]
     key: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Verify {
-    /// A component file with its manifest and its signatures beside it, or a project
+    /// Project directory, or component file next to its manifest and signatures
     #[arg(value_name = "FILE")]
     plugin: String,
     #[command(flatten)]
     trusting: Trusting,
 }
 
-/// Whose signatures count.
+/// Selects the trusted keys.
 #[derive(Debug, clap::Args)]
 pub(super) struct Trusting {
-    /// A key that is trusted: `ed25519:…`, or a file that holds it; may be given several times
+    /// Trusted key (`ed25519:…`) or a file that contains one; may be repeated
     #[arg(long, value_name = "KEY|FILE")]
     key: Vec<String>,
-    /// The settings whose plugins.trust-keys are trusted, too
+    /// Settings file whose plugins.trust-keys are also trusted
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -51,8 +51,8 @@ impl Trusting {
         self.key.iter().map(|text| trust_key(text)).collect()
     }
 
-    /// The policy of the settings, with the keys given; without settings one of the keys must have signed, if there are
-    /// any.
+    /// Returns the policy from the settings plus the given keys. Without settings, requires a signature by
+    /// one of the keys, if any.
     pub(super) fn trust(&self) -> Result<Trust, Failure> {
         let keys = self.keys()?;
         let Some(config) = &self.config else { return Ok(Trust::requiring(keys)) };
@@ -68,16 +68,20 @@ pub(super) fn keygen(keygen: &Keygen) -> Result<u8, Failure> {
     let name = keygen.name.clone().unwrap_or(stem);
     let public_path = with_suffix(path, ".pub");
     if public_path.exists() {
-        return Err(usage(format!("{} is there already; choose another file", public_path.display())));
+        return Err(usage(format!("{} already exists; choose another file", public_path.display())));
     }
     let key = SigningKey::create(path).map_err(failed)?;
     let public = TrustKey { key: key.public(), name };
-    // What is printed has to read back: the name is checked by the same rule.
-    let public: TrustKey = public.to_string().parse().map_err(|_| usage("--name: at most 64 letters"))?;
+    // Validate the name by parsing the printed form.
+    let public: TrustKey = public.to_string().parse().map_err(|_| usage("--name must have at most 64 characters"))?;
     put(&public_path, format!("{public}\n").as_bytes())?;
     print_line(&format!(
-        "private key  {}  (only its owner can read it; whoever has it can sign)\npublic key   {}\n\n\
-         # in the settings of every node that is to trust it:\n[plugins]\ntrust-keys = [\"{public}\"]",
+        "private key  {}  (readable only by its owner; anyone who has it can sign)\n\
+         public key   {}\n\
+         \n\
+         # add to the settings of every node that should trust it:\n\
+         [plugins]\n\
+         trust-keys = [\"{public}\"]",
         path.display(),
         public_path.display(),
     ));
@@ -87,11 +91,11 @@ pub(super) fn keygen(keygen: &Keygen) -> Result<u8, Failure> {
 pub(super) fn sign(sign: &Sign) -> Result<u8, Failure> {
     let path = file_of(&sign.plugin)?;
     let key = SigningKey::load(&sign.key).map_err(usage)?;
-    // Nothing is signed that a node would not take.
+    // Only sign what a node would load.
     runtime()?.block_on(load_component(&path.to_string_lossy()))?;
     let package = Package::read(&path).map_err(failed)?;
     let statement = package.statement();
-    // Signatures of other bytes, and what is none, make way.
+    // Stale signatures and malformed files are replaced.
     let others = package.signature.as_ref().and_then(|text| Signatures::parse(text).ok());
     let signatures = Signatures::sign(&key, &statement, others);
     let file = path.with_extension("sig");
@@ -114,11 +118,11 @@ pub(super) fn verify(verify: &Verify) -> Result<u8, Failure> {
     let Some(Ok(signatures)) = package.signature.as_ref().map(|text| Signatures::parse(text)) else {
         return Err(failed(format!("{}: it is not signed", path.display())));
     };
-    print_line(&format!("{}: good\n{}", path.display(), signed(&signatures, &package.statement(), name)));
+    print_line(&format!("{}: valid\n{}", path.display(), signed(&signatures, &package.statement(), name)));
     Ok(exit::OK)
 }
 
-/// Who signed, one a line, and the digest of what they signed.
+/// Formats the package digest and one line per signer.
 fn signed(
     signatures: &Signatures,
     statement: &Statement,
@@ -132,12 +136,12 @@ fn signed(
     lines.join("\n")
 }
 
-/// The component file that the command line names.
+/// Resolves a plugin argument to its component file.
 pub(super) fn file_of(plugin: &str) -> Result<PathBuf, Failure> {
     match locate(plugin)? {
         Found::File(path) => Ok(path),
         Found::Bundled(_) => {
-            Err(usage(format!("{plugin} is part of this program; it has no files and needs no signature")))
+            Err(usage(format!("{plugin} is a bundled plugin; it has no files and needs no signature")))
         }
     }
 }
@@ -148,7 +152,7 @@ fn trust_key(text: &str) -> Result<TrustKey, Failure> {
     written.parse().map_err(|error| usage(format!("{text}: {error}")))
 }
 
-/// Writes a file whole or not at all.
+/// Writes a file atomically.
 pub(super) fn put(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     atomic_file::write(path, bytes, 0o644, Fsync::Never)
         .map_err(|error| failed(format!("{}: {error}", path.display())))

@@ -1,4 +1,4 @@
-//! `muster plugin install|rollout|rollback|quarantine|status`: versions of plugins on a node that runs.
+//! `muster plugin install|rollout|rollback|quarantine|status`: manages plugin versions on a running node.
 
 use super::super::backup::date;
 use super::super::node_api::Server;
@@ -14,20 +14,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(super) const PATH: &str = "/v3/admin/muster/plugins";
-/// Former versions whose stories are shown.
+/// Maximum number of former versions to show.
 const FORMER: usize = 2;
-/// Between two looks at a version on its way.
+/// Interval between polls of a rollout.
 const LOOK: Duration = Duration::from_millis(300);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Install {
-    /// The component, with its manifest (same name, .toml) and its signatures (.sig) beside it
+    /// Component file, next to its manifest (same name, .toml) and signatures (.sig)
     #[arg(value_name = "FILE.wasm")]
     file: PathBuf,
-    /// What it may ask for more than the active version: the `package` digest that `muster plugin diff` prints
+    /// Approve additional capabilities, using the `package` digest from `muster plugin diff`
     #[arg(long, value_name = "DIGEST")]
     approve: Option<String>,
-    /// Show its way, and answer when it is active (exit code 0) or rolled back (1)
+    /// Show progress and wait until the version is active (exit code 0) or rolled back (1)
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(crate) struct Named {
     /// Name of the plugin
     #[arg(value_name = "NAME")]
     name: String,
-    /// health-check, member-lookup or push-filter, where the name does not say it
+    /// health-check, member-lookup or push-filter, if the name is ambiguous
     #[arg(long)]
     kind: Option<String>,
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub(crate) struct Named {
 pub(crate) struct Promote {
     #[command(flatten)]
     plugin: Named,
-    /// "next": shadow becomes canary, canary becomes active. "active": at once
+    /// "next" promotes shadow to canary and canary to active; "active" activates immediately
     #[arg(long, value_name = "STAGE", default_value = "next", value_parser = ["next", "active"])]
     to: String,
 }
@@ -59,17 +59,17 @@ pub(crate) struct Promote {
 pub(crate) struct Quarantine {
     #[command(flatten)]
     plugin: Named,
-    /// Let it be called again
+    /// Release the plugin from quarantine
     #[arg(long)]
     release: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Status {
-    /// Name of the plugin; left out: all
+    /// Name of the plugin [default: all]
     #[arg(value_name = "NAME")]
     name: Option<String>,
-    /// Of every member, not only of the one that is asked
+    /// Show all members, not only this node
     #[arg(long)]
     cluster: bool,
     /// Print JSON
@@ -100,14 +100,14 @@ pub(super) fn install(install: &Install) -> Result<u8, Failure> {
         if install.wait {
             return follow(server, &name, &data).await;
         }
-        print_line(&format!("`muster plugin status {name} --server {}` shows its way", server.url));
+        print_line(&format!("follow the rollout with `muster plugin status {name} --server {}`", server.url));
         Ok(exit::OK)
     })
 }
 
-/// Prints the story of the version as it happens, and what it waits for, until it is active or rolled back.
+/// Prints the rollout's progress until the version is active or rolled back.
 async fn follow(server: &Server, name: &str, stored: &Value) -> Result<u8, Failure> {
-    // other grants are another version
+    // The same component with a different manifest is a different version.
     let is_it = |one: &Value| ["sha256", "manifestSha256"].iter().all(|key| one[*key] == stored[*key]);
     let (mut last, mut told) = (String::new(), 0);
     loop {
@@ -151,7 +151,7 @@ pub(super) fn quarantine(quarantine: &Quarantine) -> Result<u8, Failure> {
     command(&quarantine.plugin, "quarantine", &format!("&on={}", !quarantine.release))
 }
 
-/// Does it and shows what follows.
+/// Sends a command and prints the plugin's resulting status.
 fn command(plugin: &Named, what: &str, more: &str) -> Result<u8, Failure> {
     let kind = plugin.kind.as_deref().map(|kind| format!("&kind={}", encode(kind))).unwrap_or_default();
     let path = format!("{PATH}/{what}?name={}{kind}{more}", encode(&plugin.name));
@@ -184,7 +184,7 @@ fn all_as_text(plugins: &Value) -> String {
     plugins.as_array().into_iter().flatten().map(as_text).collect::<Vec<_>>().join("\n")
 }
 
-/// Every member with its plugins, or with why they are not known.
+/// Formats each member with its plugins or its error.
 fn of_members(members: &Value) -> String {
     let member = |one: &Value| {
         let head = format!("member {} ({})", shown(&one["member"]), shown(&one["state"]));
@@ -197,7 +197,7 @@ fn of_members(members: &Value) -> String {
     members.as_array().into_iter().flatten().map(member).collect::<Vec<_>>().join("\n")
 }
 
-/// What happened to a version, a line for each step; an older node does not say.
+/// Formats a version's rollout history, one line per event. Older nodes report none.
 fn story(version: &Value) -> Vec<String> {
     let line = |step: &Value| {
         format!("{}  {}", date(step["time"].as_u64().unwrap_or_default()), shown(&step["text"]))
@@ -205,16 +205,16 @@ fn story(version: &Value) -> Vec<String> {
     version["story"].as_array().into_iter().flatten().map(line).collect()
 }
 
-/// What a version waits for, without how much of that is there already.
+/// Describes what a rollout is waiting for, without the progress count.
 fn waits(rollout: &Value) -> String {
     let waits = rollout["waitsFor"].as_str().map(|text| {
         let counted = text.split_once(" of ").filter(|(count, _)| count.bytes().all(|c| c.is_ascii_digit()));
-        format!("    waits for {}", counted.map_or(text, |(_, rest)| rest))
+        format!("    waiting for {}", counted.map_or(text, |(_, rest)| rest))
     });
     waits.unwrap_or_default()
 }
 
-/// The same of an older node.
+/// Describes the rollout stage for an older node, which reports no history.
 fn step(one: &Value) -> String {
     let rollout = &one["rollout"];
     let Some(stage) = rollout["stage"].as_str() else { return progress(one) };
@@ -243,7 +243,7 @@ fn why(failed: &Value) -> String {
     format!("rolled back in {}: {}{example}", shown(&failed["stage"]), shown(&failed["message"]))
 }
 
-/// Writing to a `String` does not fail.
+/// Formats the versions and rollout of one plugin.
 fn as_text(one: &Value) -> String {
     let mut text = format!("{} {}", shown(&one["kind"]), shown(&one["name"]));
     for version in one["versions"].as_array().into_iter().flatten() {
@@ -253,7 +253,7 @@ fn as_text(one: &Value) -> String {
             "failed" if !story.is_empty() => {
                 write!(text, "\n  {state:<12} {sha256}  {}", shown(&version["version"]))
             }
-            // an older node tells the story of the last one only
+            // Older nodes report only the latest failure.
             "failed" => {
                 let story = if version["failed"].is_null() { &one["failed"] } else { &version["failed"] };
                 write!(text, "\n  {state:<12} {sha256}  {}", why(story))
@@ -266,7 +266,7 @@ fn as_text(one: &Value) -> String {
         let rollout = &one["rollout"];
         let (agreed, disagreed) = (shown(&rollout["agreed"]), shown(&rollout["disagreed"]));
         let stage = progress(one);
-        let _ = write!(text, "\n  on its way   {stage}; {agreed} verdicts alike, {disagreed} not");
+        let _ = write!(text, "\n  rollout      {stage}; {agreed} verdicts agree, {disagreed} disagree");
     }
     for version in one["former"].as_array().into_iter().flatten().take(FORMER) {
         let (number, sha256) = (shown(&version["version"]), short(&version["sha256"]));
@@ -275,7 +275,7 @@ fn as_text(one: &Value) -> String {
     }
     if one["hasPrevious"] == true {
         let previous =
-            if one["previous"].is_null() { "the bundled one".into() } else { short(&one["previous"]) };
+            if one["previous"].is_null() { "the bundled version".into() } else { short(&one["previous"]) };
         let _ = write!(text, "\n  previous     {previous}");
     }
     text
@@ -288,7 +288,7 @@ fn health(version: &Value) -> String {
     let faults: u64 =
         version["faults"].as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64()).sum();
     format!(
-        "{}, {} calls, {faults} without an answer, p50 {} us, p99 {} us, CPU {} ms, memory {} KiB",
+        "{}, {} calls, {faults} faults, p50 {} us, p99 {} us, CPU {} ms, memory {} KiB",
         shown(&version["version"]),
         version["calls"],
         version["p50Micros"],
@@ -339,11 +339,11 @@ mod tests {
             "failed": {"stage": "canary", "message": "trapped in 1 of 3 calls", "example": "PING: trapped: oh"},
         });
         let wanted = "health-check PING\n  \
-            active       abcdabcdabcd  1.2.0, 7 calls, 2 without an answer, p50 90 us, p99 900 us, CPU 3 ms, memory 2 KiB\n  \
-            shadow       012301230123  1.2.0, 7 calls, 2 without an answer, p50 90 us, p99 900 us, CPU 3 ms, memory 2 KiB\n  \
+            active       abcdabcdabcd  1.2.0, 7 calls, 2 faults, p50 90 us, p99 900 us, CPU 3 ms, memory 2 KiB\n  \
+            shadow       012301230123  1.2.0, 7 calls, 2 faults, p50 90 us, p99 900 us, CPU 3 ms, memory 2 KiB\n  \
             failed       987698769876  rolled back in canary: trapped in 1 of 3 calls (PING: trapped: oh)\n  \
-            on its way   PING: shadow: 3 of 50 comparisons; 3 verdicts alike, 0 not\n  \
-            previous     the bundled one";
+            rollout      PING: shadow: 3 of 50 comparisons; 3 verdicts agree, 0 disagree\n  \
+            previous     the bundled version";
         assert_eq!(as_text(&data), wanted);
     }
 
@@ -387,7 +387,7 @@ mod tests {
             let waits = format!("{count} of 50 answers, at least 60 s");
             step(&json!({"name": "PING", "rollout": {"stage": "canary", "share": share, "waitsFor": waits}}))
         };
-        let line = "PING: canary on 10.0 % of the targets, waits for 50 answers, at least 60 s";
+        let line = "PING: canary on 10.0 % of the targets, waiting for 50 answers, at least 60 s";
         assert_eq!((at(0, 0.1).as_str(), at(49, 0.1).as_str()), (line, line));
         assert!(at(0, 0.3).contains("30.0 %"), "a larger share, since none of its targets was checked");
     }

@@ -11,7 +11,7 @@ use std::fmt::Write;
 pub(crate) struct Doctor {
     #[command(flatten)]
     place: Place,
-    /// Print JSON, with the commands in quarantine
+    /// Print JSON, including the quarantined commands
     #[arg(long)]
     json: bool,
 }
@@ -21,7 +21,7 @@ pub(super) fn run(doctor: &Doctor) -> Result<u8, Failure> {
     let seen = match offline::examine(&held.file) {
         Ok(seen) => seen,
         Err(OpenError::Corrupt { path, reason }) => {
-            unreadable(format!("the file is damaged or no Muster file: {reason}"), offline::remedy(&path))
+            unreadable(format!("the file is damaged or not a Muster data file: {reason}"), offline::remedy(&path))
         }
         Err(OpenError::Undecodable { message }) => unreadable(
             message,
@@ -38,18 +38,18 @@ pub(super) fn run(doctor: &Doctor) -> Result<u8, Failure> {
     Ok(if seen.findings.is_empty() { exit::OK } else { exit::FAILED })
 }
 
-/// A file in which nothing can be looked at.
+/// Returns the result for a file that cannot be opened.
 fn unreadable(what: String, remedy: String) -> Examination {
     let finding = Finding { kind: Kind::Damage, what, remedy };
     Examination { facts: Facts::default(), findings: vec![finding], quarantine: Vec::new() }
 }
 
-/// Writing to a `String` does not fail.
+/// Formats the facts and findings.
 fn as_text(file: &str, seen: &Examination) -> String {
     let mut text = format!("{file}\n");
     let is_new = seen.facts.node == 0 && seen.findings.is_empty();
     if is_new {
-        text.push_str("\nnew: nothing was written to it yet, and a node starts on it without durable data\n");
+        text.push_str("\nnew: the file is empty, so a node starts on it without durable data\n");
     } else if seen.facts.node != 0 {
         facts(&mut text, &seen.facts);
     }
@@ -57,7 +57,7 @@ fn as_text(file: &str, seen: &Examination) -> String {
         let _ = write!(text, "\n{}. {finding}\n", nth + 1);
     }
     let _ = match seen.findings.len() {
-        0 => write!(text, "\ngood: nothing was found"),
+        0 => write!(text, "\nno problems found"),
         1 => write!(text, "\n1 finding"),
         all => write!(text, "\n{all} findings"),
     };
@@ -73,25 +73,25 @@ fn facts(text: &mut String, facts: &Facts) {
         ("node", facts.node.to_string()),
         ("group", facts.group.clone().unwrap_or_else(|| "none yet".into())),
         ("term", shown(facts.term)),
-        ("log", format!("{log}, dropped up to {}", shown(facts.purged))),
+        ("log", format!("{log}, purged up to {}", shown(facts.purged))),
         (
             "last entry",
             format!("{} of term {}", shown(facts.last_log.max(facts.purged)), shown(facts.last_log_term)),
         ),
         ("committed", format!("{} at least", shown(facts.committed.max(facts.applied)))),
         ("rows", format!("{}, with entries up to {}", facts.rows, shown(facts.applied))),
-        ("snapshot", format!("of entries up to {}", shown(facts.snapshot))),
+        ("snapshot", format!("includes entries up to {}", shown(facts.snapshot))),
         ("quarantine", format!("{} commands", facts.quarantined)),
     ];
     for (name, value) in lines {
         let _ = writeln!(text, "  {name:<11} {value}");
     }
     for member in &facts.members {
-        let role = if member.voter { "votes" } else { "learns" };
+        let role = if member.voter { "voter" } else { "learner" };
         let own = if member.id == facts.node { ", this node" } else { "" };
         let _ = writeln!(text, "  {:<11} {} at {}, {role}{own}", "member", member.id, member.address);
     }
     if facts.changing {
-        let _ = writeln!(text, "  {:<11} the voters are being changed", "");
+        let _ = writeln!(text, "  {:<11} a membership change is in progress", "");
     }
 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 pub(crate) struct Export {
     #[command(flatten)]
     place: Place,
-    /// Where to write; must not exist yet. Standard output without it
+    /// Output file, which must not exist [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -37,13 +37,13 @@ pub(super) fn run(export: &Export) -> Result<u8, Failure> {
             eprint_line(&format!("{rows} rows, with log entries up to {}", super::shown(last)));
             if unconfirmed > 0 {
                 eprint_line(&format!(
-                    "{unconfirmed} entries at the end of the log are not among them: this node never heard whether a \
-                     majority has them"
+                    "{unconfirmed} entries at the end of the log were not exported: this node does \
+                     not know whether they were committed"
                 ));
             }
             Ok(exit::OK)
         }
-        // as `muster … | head` wants it
+        // A closed pipe (`muster … | head`) is not an error.
         Err(ExportError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(exit::OK),
         Err(error) => Err(Failure::new(exit::FAILED, error)),
     }

@@ -1,4 +1,4 @@
-//! `muster raft`: what an operator asks of the durable data, of a running node and of a stopped one.
+//! `muster raft`: inspects and repairs the Raft group and its durable data.
 
 mod doctor;
 mod export;
@@ -15,41 +15,44 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
-    /// Ask a running node what Raft does there: role, leader, log, members, quarantine
+    /// Show a running node's Raft status: role, leader, log, members and quarantine
     Status(status::Status),
-    /// Take a member that will not come back out of the group
+    /// Remove a permanently lost member from the Raft group
     ///
-    /// Any node may be asked. A group never gets smaller by itself, since a majority counts all who belong to it. A member that
-    /// comes back, on a new disk too, takes its old place and need not be taken out.
+    /// You can run this against any node. Members are never removed automatically, and a lost member still
+    /// counts towards the quorum. A member that comes back, even with a new disk, rejoins in its old place
+    /// and need not be removed.
     Remove(remove::Remove),
-    /// Look for what is wrong with the data of a stopped node; nothing is written to them
+    /// Check the data of a stopped node without modifying it
     ///
-    /// Checks all checksums, the log (readable, without gaps), snapshot, rows and log against each other, every row, the
-    /// membership and the quarantine, and says for each finding what to do. A node that was killed is no finding: the
-    /// next start repairs its file. Exit code 0: all is good. 1: there are findings. 2: it could not look.
+    /// Verifies all checksums, the log (readable, without gaps), the consistency of snapshot, rows and log,
+    /// every row, the membership and the quarantine, and suggests a fix for each finding. An unclean shutdown
+    /// is not a finding: the next start repairs the file. Exits with 0 if there are no findings, 1 if there
+    /// are, and 2 if the check could not run.
     Doctor(doctor::Doctor),
-    /// Write all durable rows of a stopped node as JSON, one a line; nothing is written to its data
+    /// Export the durable rows of a stopped node as JSON lines, without modifying its data
     ///
-    /// Each line is {"kind":…,"namespace":…,"group":…,"service":…,"id":…,"value":{…}}, sorted. kind is switches (no
-    /// other field but value), service (metadata; no id), instance (persistent; id is IP:PORT), overlay (what an
-    /// operator laid over an instance; id is IP:PORT:CLUSTER), or the kind of a plugin (what all members want of it; id
-    /// is its name). value is as the node keeps it. `muster restore` reads it in again; of a node that runs, `muster
-    /// backup` writes the same rows with a proof that none is missing.
+    /// Each line is {"kind":…,"namespace":…,"group":…,"service":…,"id":…,"value":{…}}, sorted. kind is
+    /// switches (value only), service (metadata; no id), instance (persistent; id is IP:PORT), overlay (an
+    /// operator's overrides of an instance; id is IP:PORT:CLUSTER), or a plugin kind (its desired state on
+    /// all members; id is its name). value is the stored form. `muster restore` reads this format. For a
+    /// running node, `muster backup` writes the same rows with a digest that proves completeness.
     Export(export::Export),
     /// Rebuild a stopped member with damaged data from the other members
     ///
-    /// Asks another member (--server) whether a quorum is running without this one, and changes nothing otherwise. Then moves
-    /// the data file and its snapshots to DATA-DIR/before-rebuild-N; nothing is deleted. Start the node afterwards: it takes
-    /// its old place and gets everything from the others. For a single node, use `muster restore`.
+    /// Asks another member (--server) whether a quorum is running without this one, and changes nothing
+    /// otherwise. Then moves the data file and its snapshots to DATA-DIR/before-rebuild-N; nothing is
+    /// deleted. Start the node afterwards: it rejoins in its old place and replicates all data from the
+    /// others. For a single node, use `muster restore`.
     Rebuild(rebuild::Rebuild),
-    /// Go on with the data of one node when the majority of its cluster is gone for ever
+    /// Recover from one node's data after the quorum is permanently lost
     ///
-    /// Makes the stopped node the only member of a new Raft group that has everything this node has, after a copy of
-    /// the file was made beside it. What the lost members had acknowledged and this node had not received is lost; what
-    /// this node had received is kept, acknowledged or not. Run it on one node only: the one whose last log entry is of
-    /// the highest term, and of several the one with the highest entry (`muster raft doctor` shows both). Then start
-    /// that node, and all others with empty data directories: they are let in and get everything. Never use it while a
-    /// majority can still be started.
+    /// Copies the data file, then makes the stopped node the only member of a new Raft group with all of its
+    /// data. Acknowledged writes that this node had not received are lost; writes that it had received are
+    /// kept, acknowledged or not. Run this on one node only: the one whose last log entry has the highest
+    /// term and, among those, the highest index (`muster raft doctor` shows both). Then start that node, and
+    /// start all others with empty data directories: they join and replicate all data. Never use this while a
+    /// quorum can still be started.
     Recover(recover::Recover),
 }
 
@@ -64,11 +67,11 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     }
 }
 
-/// Whose data.
+/// Selects a data directory.
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct Place {
-    /// Settings of the node: its data are in node.data-dir
+    /// Settings file of the node; its node.data-dir is used
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Data directory of the node
@@ -76,20 +79,20 @@ pub(crate) struct Place {
     data_dir: Option<PathBuf>,
 }
 
-/// The data of a node that does not run, and does not start while this is there.
+/// The data of a stopped node, locked so that the node cannot start.
 struct Held<D> {
     file: PathBuf,
-    /// frees the directory when dropped
+    /// Releases the lock when dropped.
     _directory: D,
 }
 
 impl Place {
-    /// To change the data.
+    /// Locks the data for modification.
     fn hold(&self) -> Result<Held<DataDir>, Failure> {
         self.held(DataDir::open)
     }
 
-    /// To read them, which also goes where nothing can be written.
+    /// Locks the data for reading. Works on a read-only file system.
     fn look(&self) -> Result<Held<ReadDir>, Failure> {
         self.held(ReadDir::open)
     }
@@ -98,13 +101,13 @@ impl Place {
         let path = self.settings()?.0;
         let file = path.join(DATA);
         if !file.is_file() {
-            let text = format!("{}: no data of a node: there is no {DATA}", path.display());
+            let text = format!("{}: not a node's data directory: {DATA} is missing", path.display());
             return Err(Failure::new(exit::USAGE, text));
         }
         Ok(Held { file, _directory: open(&path).map_err(in_use)? })
     }
 
-    /// The data directory, and the id that the settings give to a node that is alone.
+    /// Returns the data directory and, for a standalone node, its configured id.
     pub(crate) fn settings(&self) -> Result<(PathBuf, Option<u64>), Failure> {
         let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
         match (&self.data_dir, &self.config) {
@@ -114,19 +117,20 @@ impl Place {
                 let id = settings.node.id.filter(|_| !settings.is_clustered());
                 Ok((settings.node.data_dir, id.map(NonZeroU64::get)))
             }
-            (None, None) => Err(usage(&"--config or --data-dir is needed")),
+            (None, None) => Err(usage(&"--config or --data-dir is required")),
         }
     }
 }
 
-/// Why a data directory cannot be had, for somebody who is no node.
+/// Converts a failure to lock the data directory into a usage error.
 pub(crate) fn in_use(error: DataDirError) -> Failure {
     let text = match error {
         DataDirError::Taken { path, pid } => {
             let pid = pid.map(|pid| format!(" as process {pid}")).unwrap_or_default();
             let path = path.display();
             format!(
-                "{path}: a node is running on these data{pid}; stop it first, or ask it with `muster raft status`"
+                "{path}: a node is running on this data directory{pid}; stop it first, or use \
+                 `muster raft status`"
             )
         }
         error @ DataDirError::Unusable { .. } => error.to_string(),
@@ -134,7 +138,7 @@ pub(crate) fn in_use(error: DataDirError) -> Failure {
     Failure::new(exit::USAGE, text)
 }
 
-/// An index, or that there is none.
+/// Formats an optional log index.
 fn shown(index: Option<u64>) -> String {
     index.map_or_else(|| "none".into(), |index| index.to_string())
 }

@@ -23,7 +23,7 @@ pub(crate) struct Rebuild {
 pub(super) fn run(rebuild: &Rebuild) -> Result<u8, Failure> {
     let held = rebuild.place.hold()?;
     let refused = |why: String| Failure::new(exit::FAILED, format!("nothing was changed: {why}"));
-    // A damaged file may not tell its group.
+    // The group id may be unreadable in a damaged file.
     let group = offline::examine(&held.file).ok().and_then(|seen| seen.facts.group);
     let status = runtime()?.block_on(rebuild.server.ask(Method::GET, STATUS, Bytes::new())).map_err(|why| {
         refused(format!("cannot ask another member whether the cluster has the data; pass its URL with --server. {why}"))
@@ -33,8 +33,8 @@ pub(super) fn run(rebuild: &Rebuild) -> Result<u8, Failure> {
         Failure::new(exit::FAILED, format!("cannot move {} aside: {error}", held.file.display()))
     })?;
     print_line(&format!(
-        "Moved the durable data to {}.\nStart the node: it takes its old place and gets everything from the other members. Delete \
-         that directory once `muster status` says that all is well.",
+        "Moved the durable data to {}.\n\
+         Start the node: it rejoins in its old place and replicates all data from the other members. Delete that directory once `muster status` reports no problems.",
         kept.display()
     ));
     Ok(exit::OK)

@@ -8,27 +8,22 @@ use muster_raft::offline::{self, Recovered};
 pub(crate) struct Recover {
     #[command(flatten)]
     place: Place,
-    /// Do it. Without this it is only told what would be done
+    /// Perform the recovery; without this flag, only describe it
     #[arg(long)]
     yes: bool,
 }
 
-const WARNING: &str = "\
-This makes the node the only member of a new Raft group, with the data that it has. Do it only when a majority of the
-members is gone for ever, and on one node only: the one whose last log entry is of the highest term, and of several the
-one with the highest entry (compare with `muster raft doctor`).
-
-  lost     writes that the others had acknowledged and this node had not received
-  kept     writes that this node had received, also those that nobody acknowledged
-  after    start this node; start every other one with an empty data directory, so that it is let in and gets everything.
-           A former member that comes back with its old data is a stranger, and is not let in
-
-A copy of the file is made beside it first. To go on, say the same again with --yes.";
+const WARNING: &str = "This makes the node the only member of a new Raft group, with its current data. Do this only if a\n\
+ majority of the members is permanently lost, and on one node only: the one whose last log entry has\n\
+ the highest term and, among those, the highest index (compare with `muster raft doctor`).\n\
+ \n  lost     acknowledged writes that this node had not received\n  kept     writes that this node had received, even unacknowledged ones\n  after    start this node, then start all others with empty data directories so that they join\n           and replicate all data. A former member that returns with its old data is rejected\n\
+ \n\
+ The data file is copied first. To proceed, repeat the command with --yes.";
 
 pub(super) fn run(recover: &Recover) -> Result<u8, Failure> {
     let held = recover.place.hold()?;
     if !recover.yes {
-        return Err(Failure::new(exit::USAGE, format!("nothing was done\n\n{WARNING}")));
+        return Err(Failure::new(exit::USAGE, format!("nothing was changed\n\n{WARNING}")));
     }
     let done = offline::recover(&held.file).map_err(|error| Failure::new(exit::FAILED, error))?;
     print_line(&as_text(&done));
@@ -45,13 +40,15 @@ fn as_text(done: &Recovered) -> String {
     let kept = match unconfirmed {
         0 => String::new(),
         some => format!(
-            "\n{some} of them were not known to be acknowledged; they are in force from now on, as nobody is left who \
-             could tell"
+            "\n{some} of them were not known to be committed; they are now treated as committed"
         ),
     };
     format!(
-        "node {node} is the only member of the new group {group}\nit has all log entries up to {last}{kept}\nno longer \
-         members: {}\nas it was before: {}\nNow start this node, and every other one with an empty data directory.",
+        "node {node} is the only member of the new group {group}\n\
+         it has all log entries up to {last}{kept}\n\
+         removed members: {}\n\
+         copy of the previous data: {}\n\
+         Now start this node, then start all others with empty data directories.",
         others.join(", "),
         backup.display()
     )

@@ -10,16 +10,16 @@ use tokio::time::sleep;
 
 const RAFT: &str = "/v3/admin/core/ops/raft";
 const MEMBERS: &str = "/v3/admin/muster/status?scope=cluster";
-/// How often it looks for a new leader before it gives up.
+/// Maximum number of polls for a leader.
 const LOOKS: usize = 40;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Remove {
-    /// The member: its number or its address, as `muster raft status` shows them
+    /// ID or address of the member, as shown by `muster raft status`
     #[arg(value_name = "MEMBER")]
     member: String,
-    /// Take it out though the others are no majority then: durable writes stop until more of them are back
+    /// Remove it even if the remaining members have no quorum; durable writes stop until enough are back
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -29,7 +29,7 @@ pub(crate) struct Remove {
 pub(super) fn run(remove: &Remove) -> Result<u8, Failure> {
     let left = runtime()?.block_on(remove.ask()).map_err(|why| Failure::new(exit::FAILED, why))?;
     print_line(&format!(
-        "taken out; {} vote, and {} of them are a majority",
+        "member removed; {} voters remain, and the quorum is {}",
         left["voters"], left["majority"]
     ));
     Ok(exit::OK)
@@ -40,12 +40,13 @@ impl Remove {
         let leader = self.leader().await?;
         let command = json!({"command": "removePeer", "value": self.member, "force": self.force});
         leader.ask(Method::POST, RAFT, Bytes::from(command.to_string())).await.map_err(|why| {
-            // what the API says of its own parameter
+            // Translate the API parameter in the message to the CLI flag.
             why.replace("\"force\": true", "--force")
         })
     }
 
-    /// The node that leads the group, which alone can change it. When the last one has just gone, another is elected soon.
+    /// Returns a client for the leader, which alone can change the membership. Waits for an election in
+    /// progress.
     async fn leader(&self) -> Result<Server, String> {
         for _ in 0..LOOKS {
             if let Some(leader) = self.look_for_leader().await? {
@@ -53,7 +54,7 @@ impl Remove {
             }
             sleep(LOOK_EVERY).await;
         }
-        Err("nobody leads the group, so that it cannot be changed: `muster status` says why".to_owned())
+        Err("cannot change the membership: the group has no leader. See `muster status`".to_owned())
     }
 
     async fn look_for_leader(&self) -> Result<Option<Server>, String> {

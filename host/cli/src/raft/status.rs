@@ -28,15 +28,15 @@ pub(super) fn run(status: &Status) -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// Writing to a `String` does not fail.
+/// Formats the Raft status of a node.
 fn as_text(data: &Value) -> String {
     let plain = |key: &str| shown(&data[key]);
     let leader = match &data["leader"] {
-        Value::Null => "nobody".into(),
+        Value::Null => "none".into(),
         leader => format!("{} ({})", shown(&leader["address"]), leader["id"]),
     };
     let log = format!(
-        "last entry {}, applied {}, snapshot {}, dropped up to {}",
+        "last entry {}, applied {}, snapshot {}, purged up to {}",
         plain("lastLog"),
         plain("lastApplied"),
         plain("snapshot"),
@@ -54,8 +54,8 @@ fn as_text(data: &Value) -> String {
         let _ = writeln!(text, "{name:<11} {value}");
     }
     for member in data["members"].as_array().into_iter().flatten() {
-        let role = if member["voter"] == true { "votes" } else { "learns" };
-        let leads = if member["id"] == data["leader"]["id"] { ", leads" } else { "" };
+        let role = if member["voter"] == true { "voter" } else { "learner" };
+        let leads = if member["id"] == data["leader"]["id"] { ", leader" } else { "" };
         let own = if member["id"] == data["id"] { ", this node" } else { "" };
         let address = shown(&member["address"]);
         let _ = writeln!(text, "{:<11} {} at {address}, {role}{leads}{own}", "member", member["id"]);
@@ -95,10 +95,10 @@ mod tests {
         for line in [
             "node        2, follower",
             "leader      10.0.0.1:7848 (1), term 7",
-            "log         last entry 12, applied 11, snapshot none, dropped up to none",
-            "member      1 at 10.0.0.1:7848, votes, leads",
-            "member      2 at 10.0.0.2:7848, votes, this node",
-            "member      3 at 10.0.0.3:7848, learns",
+            "log         last entry 12, applied 11, snapshot none, purged up to none",
+            "member      1 at 10.0.0.1:7848, voter, leader",
+            "member      2 at 10.0.0.2:7848, voter, this node",
+            "member      3 at 10.0.0.3:7848, learner",
             "quarantined command 0 of log entry 9: unknown variant",
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");

@@ -1,4 +1,4 @@
-//! Unpacks the files of a zip archive and finds the folder that holds the groups.
+//! Unpacks a zip archive and finds the directory that contains the groups.
 
 use super::{ArchiveError, METADATA, OLD_METADATA};
 use crate::encoding::decode;
@@ -8,14 +8,14 @@ use zip::result::ZipError;
 use zip::unstable::read::ZipIterable;
 use zip::{CompressionMethod, ZipArchive};
 
-/// Files and folders that operating systems and tools leave beside configurations.
+/// Files and directories that operating systems and tools leave next to configurations.
 pub(super) const CLUTTER: [&str; 8] =
     ["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".ignore", ".git", ".gitkeep", ".keep"];
 /// The first bytes of the `._NAME` files in which macOS stores attributes.
 const APPLE_DOUBLE: &[u8] = b"\x00\x05\x16\x07";
 /// The first bytes of a zip archive.
 const ZIP: &[u8] = b"PK\x03\x04";
-/// Maximum number of enclosing folders that are removed.
+/// Maximum number of enclosing directories to strip.
 const MAX_ENCLOSING_FOLDERS: usize = 8;
 
 /// A file of an archive.
@@ -28,7 +28,7 @@ pub(super) struct Entry {
 
 /// Unpacks every file except clutter, up to `max_bytes` in total.
 pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<Entry>, ArchiveError> {
-    let invalid = |error: ZipError| ArchiveError::Empty(format!("it is no zip archive ({error})"));
+    let invalid = |error: ZipError| ArchiveError::Empty(format!("not a zip archive ({error})"));
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(invalid)?;
     // `ZipArchive` shows only the last entry of each name, so duplicates need their own pass.
     let mut directory =
@@ -52,7 +52,7 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<Entry>, Archive
         let text = match read {
             Ok(_) if content.starts_with(APPLE_DOUBLE) => continue,
             Ok(_) if content.starts_with(ZIP) => {
-                Err("it is an archive itself: unpack it and import that".to_owned())
+                Err("nested archive: unpack it and import that".to_owned())
             }
             Ok(_) => decode(content).map_err(|error| error.to_string()),
             Err(reason) => Err(reason),
@@ -83,7 +83,7 @@ fn read_entry(
     file.take(limit).read_to_end(content).map_err(|error| error.to_string())
 }
 
-/// Normalises the name of an entry. Returns `None` for folders and clutter.
+/// Normalises the name of an entry. Returns `None` for directories and ignored names.
 fn file_name(raw: &[u8]) -> Option<String> {
     let name = String::from_utf8_lossy(raw).replace('\\', "/");
     let name = name.trim_start_matches("./").trim_start_matches('/');
@@ -92,7 +92,7 @@ fn file_name(raw: &[u8]) -> Option<String> {
     (!is_skipped).then(|| name.to_owned())
 }
 
-/// Whether `name` is a README or a similar file that lies outside every group.
+/// Returns whether `name` is a README or a similar file outside every group.
 fn is_document(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     !name.contains('/')
@@ -102,7 +102,8 @@ fn is_document(name: &str) -> bool {
             || name == ".gitignore")
 }
 
-/// Removes the folders that enclose all groups (E014), and returns the names of the documents that lay beside the groups.
+/// Strips the directories that enclose all groups (E014), and returns the names of the documents found next
+/// to the groups.
 pub(super) fn strip_enclosing_folders(entries: &mut Vec<Entry>) -> Result<Vec<String>, ArchiveError> {
     let mut documents = Vec::new();
     for _ in 0..=MAX_ENCLOSING_FOLDERS {
@@ -113,7 +114,7 @@ pub(super) fn strip_enclosing_folders(entries: &mut Vec<Entry>) -> Result<Vec<St
     Ok(documents)
 }
 
-/// Returns the folder that holds all entries, unless that folder is a group.
+/// Returns the directory that contains all entries, unless it is a group.
 fn enclosing_folder(entries: &[Entry]) -> Result<Option<String>, ArchiveError> {
     let Some((folder, _)) = entries.first().and_then(|entry| entry.name.split_once('/')) else {
         return Ok(None);

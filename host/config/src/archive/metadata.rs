@@ -1,4 +1,4 @@
-//! What an archive says of its texts.
+//! Reads and writes the metadata entry of an archive.
 
 use super::Item;
 use muster_core::config::{Given, Kind, parse_tags};
@@ -6,7 +6,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-/// What is said of each text, by group and data id.
+/// Metadata by group and data id.
 pub(super) type Metadata = BTreeMap<(String, String), Given>;
 
 /// Maximum number of characters that the YAML parser may read between two events. In brackets it buffers every token, at about
@@ -65,7 +65,7 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<Metadata, Unreadable>
                 (3, Some(name)) if root_keys == 1 && FIELDS.contains(&&*name) => {
                     let is_null =
                         style == ScalarStyle::Plain && ["~", "null", "Null", "NULL"].contains(&&*text);
-                    // A group or data id is never absent, so there the word is a name.
+                    // A group or data id is never absent, so `null` is a name there.
                     if !is_null || name == "group" || name == "dataId" {
                         item.as_mut().ok_or(Unreadable::Malformed)?.insert(name, text.into_owned());
                     }
@@ -110,14 +110,14 @@ pub(super) fn read_old(text: &str, max_items: usize) -> Result<BTreeMap<String, 
     lines.enumerate().map(pair).collect()
 }
 
-/// How old metadata call a configuration.
+/// Returns a configuration's key in legacy metadata.
 pub(super) fn old_name(group: &str, data_id: &str) -> String {
     let data_id =
         data_id.rsplit_once('.').map_or_else(|| data_id.to_owned(), |(name, end)| format!("{name}~{end}"));
     format!("{group}.{data_id}.app")
 }
 
-/// As [`read`] reads it, and a Nacos as well.
+/// Renders metadata that both [`read`] and Nacos can parse.
 pub(super) fn written(items: &[Item]) -> String {
     let mut text = String::from("metadata:\n");
     if items.is_empty() {
@@ -125,7 +125,7 @@ pub(super) fn written(items: &[Item]) -> String {
     }
     for Item { group, data_id, given, .. } in items {
         let kind = given.kind.unwrap_or_default();
-        // what has no type cannot be read back by a Nacos (E012)
+        // Nacos cannot import an item without a type (E012).
         let kind = if kind == Kind::Unset { Kind::Text } else { kind };
         let tags = given.tags.as_ref().map(|tags| tags.join(","));
         let fields = [
@@ -161,7 +161,7 @@ fn quoted(value: &str) -> String {
     quoted
 }
 
-/// The same as 1.x wrote it; blank where no application is known.
+/// Renders metadata in the 1.x format. The result is empty if no item has an application.
 pub(super) fn written_old(items: &[Item]) -> String {
     let line = |item: &Item| {
         let app = item.given.app.as_deref().filter(|app| !app.is_empty())?;

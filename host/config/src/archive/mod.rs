@@ -1,7 +1,7 @@
-//! Archives of configurations, as every Nacos and r-nacos writes them, and as people pack them again.
+//! Configuration archives, as exported by any Nacos or r-nacos release or repacked by hand.
 //!
-//! An entry `<group>/<dataId>` is a text. What else is known of it stands in one more entry: `.metadata.yml`, or `.meta.yml` in old
-//! ones, or nowhere.
+//! Each entry `<group>/<dataId>` holds the content of a configuration. Metadata is optional, in
+//! `.metadata.yml` or, in old archives, `.meta.yml`.
 
 mod entries;
 mod metadata;
@@ -14,12 +14,12 @@ pub use write::{Style, write};
 
 use muster_core::config::Given;
 
-/// What says more about the texts.
+/// Name of the metadata entry.
 const METADATA: &str = ".metadata.yml";
-/// The same in archives of 1.x.
+/// Name of the metadata entry in 1.x archives.
 const OLD_METADATA: &str = ".meta.yml";
 
-/// Maximum bytes of all unpacked contents together: an archive can hold a thousand times its own size.
+/// Maximum total size of the unpacked contents. An archive can expand to a thousand times its size.
 pub const MOST: u64 = 256 << 20;
 
 /// Maximum ratio of unpacked to packed bytes, beyond [`BASE_UNPACKED_BYTES`]. Configurations compress by a factor of 3 to 15.
@@ -27,7 +27,7 @@ pub const MAX_EXPANSION: u64 = 32;
 /// Bytes that any archive may unpack to, however well they compress.
 const BASE_UNPACKED_BYTES: u64 = 32 << 20;
 
-/// Why nothing of an archive can be used.
+/// Why an archive is rejected as a whole.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     /// It is not an archive, or has no usable entry.
@@ -37,17 +37,18 @@ pub enum ArchiveError {
     #[error("the entry {0} cannot be read: {1}")]
     Metadata(&'static str, String),
     /// It unpacks to more than this many bytes.
-    #[error("its texts have more than {} MiB together: import it in parts", .0 >> 20)]
+    #[error("the contents exceed {} MiB in total: import the archive in parts", .0 >> 20)]
     TooLarge(u64),
     /// Two entries have this name.
     #[error("the archive has two entries named {0:?}: remove one of them")]
     Duplicate(String),
-    /// Its only top-level folder holds both files and folders.
+    /// The only top-level directory contains both files and directories.
     #[error(
-        "{folder:?} holds both folders and the file {file:?}, so it could be a group or enclose the groups: pack only GROUP/NAME entries"
+        "{folder:?} contains both directories and the file {file:?}, so it could be a group or \
+         enclose the groups: pack only GROUP/NAME entries"
     )]
     Ambiguous {
-        /// The top-level folder.
+        /// The top-level directory.
         folder: String,
         /// A file directly in it.
         file: String,
@@ -57,13 +58,13 @@ pub enum ArchiveError {
 /// A configuration in an archive.
 #[derive(Clone, Debug, Default)]
 pub struct Item {
-    /// its group
+    /// The group.
     pub group: String,
-    /// its data id
+    /// The data id.
     pub data_id: String,
-    /// its text
+    /// The content.
     pub text: String,
-    /// what is said of it
+    /// The type, application and other metadata.
     pub given: Given,
 }
 

@@ -95,7 +95,7 @@ fn parse<T>(
     text.map(|text| text.and_then(parse)).transpose().map_err(|reason| ArchiveError::Metadata(name, reason))
 }
 
-/// Converts an entry to a configuration, or returns why it is none.
+/// Converts an entry to a configuration, or returns why it is invalid.
 fn item(
     name: &str,
     text: Result<String, String>,
@@ -121,7 +121,8 @@ fn item(
         given.ok_or_else(|| format!("{METADATA} does not list it: add it there, or remove {METADATA}"))?;
     // E012, E015
     given.kind = given.kind.or_else(|| Kind::of_name(data_id)).or(Some(Kind::Text));
-    // Exports come back byte for byte. In other archives an editor added the mark, which clients misread in these two types.
+    // Exports round-trip byte for byte. In other archives an editor added the byte order mark, which clients
+    // misread in these two types.
     if !is_export && matches!(given.kind, Some(Kind::Json | Kind::Properties)) && text.starts_with('\u{feff}')
     {
         text.remove(0);

@@ -8,14 +8,14 @@ use std::io::Write;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// What a Nacos 2.5.1 answered to `exportV2=true`.
+/// The response of Nacos 2.5.1 to `exportV2=true`.
 const EXPORTED: &str = "UEsDBBQACAgIAGB4kl0AAAAAAAAAAAAAAAAXAAAAREVGQVVMVF9HUk9VUC9zaG9wLnlhbWwrTi0qSy2y4lJQKMgvKrFSsDCwMABy\
      8hJzU60UkhPTDq/kqrBSMOQCAFBLBwg5leqRKQAAACgAAABQSwMEFAAICAgAYHiSXQAAAAAAAAAAAAAAAA0AAAAubWV0YWRhdGEu\
      eW1sy00tSUxJLEm04tJVSCwo8EvMTbVSKM7IL+BSUACJe6ZAuHqVibk5QLH0ovzSAisFF1c3x1CfkHj3IP/QAKBwSWUBUB9YDQBQ\
      SwcI6liUB0cAAABSAAAAUEsBAhQAFAAICAgAYHiSXTmV6pEpAAAAKAAAABcAAAAAAAAAAAAAAAAAAAAAAERFRkFVTFRfR1JPVVAv\
      c2hvcC55YW1sUEsBAhQAFAAICAgAYHiSXepYlAdHAAAAUgAAAA0AAAAAAAAAAAAAAAAAbgAAAC5tZXRhZGF0YS55bWxQSwUGAAAA\
      AAIAAgCAAAAA8AAAAAAA";
-/// The same to `export=true`.
+/// The response of Nacos 2.5.1 to `export=true`.
 const EXPORTED_OLD: &str = "UEsDBBQACAgIAGB4kl0AAAAAAAAAAAAAAAAXAAAAREVGQVVMVF9HUk9VUC9zaG9wLnlhbWxLzSuzUkhJLQMAUEsHCNyPSl4KAAAA\
      CAAAAFBLAQIUABQACAgIAGB4kl3cj0peCgAAAAgAAAAXAAAAAAAAAAAAAAAAAAAAAABERUZBVUxUX0dST1VQL3Nob3AueWFtbFBL\
      BQYAAAAAAQABAEUAAABPAAAAAAA=";
@@ -116,7 +116,7 @@ fn e014_archives_that_were_packed_again_are_read() {
 #[test]
 fn what_is_no_archive_is_refused_with_the_reason() {
     let why = |archive: Bytes| read(archive).unwrap_err().to_string();
-    assert!(why(Bytes::from_static(b"not a zip")).contains("no zip archive"));
+    assert!(why(Bytes::from_static(b"not a zip")).contains("not a zip archive"));
     assert!(why(packed(&[])).contains("empty"));
     assert!(why(packed(&[("a.yaml", "x")])).contains("GROUP/NAME"));
 }
@@ -156,7 +156,7 @@ fn an_unreadable_entry_is_named_once_with_its_cause() {
     assert!(why(packed_bytes(&[(METADATA, b"\xD5\xC5"), ("G/a", b"x")])).contains("not UTF-8"));
     assert!(why(packed(&[(METADATA, "metadata:\n- {a"), ("G/a", "x")])).contains("cannot be read: line "));
     let plain = packed(&[("G/a", "x")]);
-    assert!(why(packed_bytes(&[("x.zip", &plain)])).contains("x.zip (it is an archive itself"));
+    assert!(why(packed_bytes(&[("x.zip", &plain)])).contains("x.zip (nested archive"));
     // The flags are at offset 8 of a central directory header, and the method at offset 10.
     let header = plain.windows(4).position(|bytes| bytes == b"PK\x01\x02").unwrap();
     for (offset, value, cause) in [(8, 1, "password"), (10, 12, "Deflate")] {

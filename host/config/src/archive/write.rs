@@ -1,4 +1,4 @@
-//! Writing an archive.
+//! Writes archives.
 
 use super::metadata::{written, written_old};
 use super::names::entry_name;
@@ -7,17 +7,17 @@ use std::io::{self, Write};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
-/// Which metadata are written.
+/// Format of the metadata entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// `.metadata.yml`
     New,
-    /// `.meta.yml`, as 1.x reads it
+    /// `.meta.yml`, as Nacos 1.x reads it
     Old,
 }
 
-/// Passes on what is written until something went wrong, and nothing after it: the library ends an archive when it is dropped, and
-/// one that lacks something must not look whole.
+/// Discards all writes after a failure. The zip library finishes an archive on drop, and a truncated one must
+/// not look complete.
 struct Guarded<W> {
     out: W,
     broken: std::rc::Rc<std::cell::Cell<bool>>,
@@ -36,10 +36,10 @@ impl<W: Write> Write for Guarded<W> {
     }
 }
 
-/// Writes what `next` gives, one after the other; the texts are not kept. Blocks for as long as `out` does.
+/// Streams the items from `next` into an archive without retaining their contents. Blocks when `out` does.
 ///
 /// # Errors
-/// Those of `next` and `out`. What was written until then is no archive.
+/// Returns the errors of `next` and `out`. The partial output is not a valid archive.
 pub fn write(
     out: impl Write,
     style: Style,

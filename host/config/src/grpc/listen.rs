@@ -1,4 +1,5 @@
-//! `ConfigBatchListenRequest`: connections that listen to configurations, and telling them of changes.
+//! `ConfigBatchListenRequest`: registers gRPC listeners and notifies them of changes.
+//!
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
 use super::{Listeners, Named, TRIES, invalid, reader};
@@ -18,10 +19,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// Configurations that one connection may listen to. Source: SDKs open another connection for every 3,000.
+/// Maximum number of configurations per connection. Source: SDKs open another connection for every 3,000.
 const MOST: usize = 20_000;
-/// Spellings of the namespace of one of them (blank, `public`, with space around it), and the bytes of each: all are kept, and
-/// each is told by itself.
+/// Maximum number of namespace spellings (blank, `public`, padded with spaces) per configuration. Each is
+/// stored and notified separately.
 const MOST_SPELLINGS: usize = 4;
 const LONGEST_SPELLING: usize = 128;
 
@@ -67,7 +68,7 @@ impl Default for Listen {
     }
 }
 
-/// A configuration that a client has.
+/// A configuration and the MD5 that the client has.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Context {
@@ -78,7 +79,7 @@ struct Context {
 }
 
 impl Context {
-    /// None where it is blank.
+    /// Returns the tenant unless it is blank.
     fn tenant(&self) -> Option<&str> {
         Some(self.named.tenant.as_str()).filter(|tenant| !tenant.trim().is_empty())
     }
@@ -86,7 +87,7 @@ impl Context {
     fn key(&self) -> Result<ConfigKey, Refusal> {
         let key = self.named.named()?;
         if self.tenant().is_some_and(|tenant| tenant.len() > LONGEST_SPELLING) {
-            return Err(Refusal::Own(invalid("the tenant has too much space around it")));
+            return Err(Refusal::Own(invalid("the tenant has too much surrounding whitespace")));
         }
         Ok(key)
     }
@@ -98,7 +99,7 @@ struct Changed<'a> {
     changed_configs: Vec<Place<'a>>,
 }
 
-/// A configuration as the client itself named it (C-083).
+/// A configuration name, spelled as the client sent it (C-083).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Place<'a> {
@@ -107,12 +108,12 @@ struct Place<'a> {
     tenant: &'a str,
 }
 
-/// `ConfigBatchListenRequest`: registers before it compares, so that no change falls in between.
+/// Handles `ConfigBatchListenRequest`. Registers before comparing, so that no change is missed.
 pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome {
     let Listen { listen, config_listen_contexts: contexts } = request;
     let keys = contexts.iter().map(|context| Ok((context, context.key()?)));
     let keys: Vec<(&Context, ConfigKey)> = keys.collect::<Result<_, Refusal>>()?;
-    // Nothing is said of what the client may not read: to him it never changes (A-042).
+    // Configurations that the client may not read are never reported as changed (A-042).
     let (allowed, others): (Vec<_>, Vec<_>) =
         keys.into_iter().partition(|(_, key)| !listen || ask.allow(key).is_ok());
     if let (true, Some((_, first))) = (allowed.is_empty(), others.first()) {
@@ -121,7 +122,7 @@ pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome
     let (connection, index) = (ask.connection, ask.app.configs.index());
     let new = || Subscriber::new(index, connection, ask.app.clock.clone());
     let listener = ask.app.subscribers.entry(connection.id.clone()).or_insert_with(new).clone();
-    // A longer one fits no version.
+    // A longer tag cannot match any version.
     let tag = ask.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(LONGEST_GRAY_TAG).is_none());
     let (reader, kept_tag) = (Reader { tag, ..reader(connection) }, tag.map(ArcStr::from));
     let (mut changed, mut refusal) = (Vec::new(), None);
@@ -145,13 +146,13 @@ pub(super) async fn listen(ask: &Ask<'_, Listeners>, request: Listen) -> Outcome
         }
     }
     if connection.is_over() {
-        // It ended meanwhile, perhaps before there was anything to forget.
+        // The connection closed meanwhile, possibly before this registration, so clean up again.
         ask.app.goes(connection, false).await;
     }
     refusal.map_or_else(|| Ok(ask.reply(Changed { changed_configs: changed })), Err)
 }
 
-/// A connection that listens.
+/// The listener registrations of one connection.
 pub(super) struct Subscriber {
     number: u64,
     connection: Weak<Connection>,
@@ -163,19 +164,19 @@ pub(super) struct Subscriber {
 
 impl std::fmt::Debug for Subscriber {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Subscriber").field("number", &self.number).finish_non_exhaustive()
+        f.debug_struct("ConnectionListener").field("id", &self.number).finish_non_exhaustive()
     }
 }
 
-/// A configuration as the client wrote it.
+/// A registration under one spelling of the tenant.
 struct Registered {
-    /// none when it was blank; a client looks for what it is told under the name that it gave (C-085, C-086)
+    /// `None` if blank. Clients match notifications by their own spelling (C-085, C-086).
     tenant: Option<ArcStr>,
-    /// in the header of its request
+    /// The tag from the request header.
     tag: Option<ArcStr>,
-    /// the MD5 that it registered with, which is what Nacos's calls show
+    /// The MD5 sent at registration, which the Nacos API reports.
     said: ArcStr,
-    /// that, or what it was sent since: some clients never register again (C-091)
+    /// The version registered or sent since. Some clients never register again (C-091).
     held: Held,
 }
 
@@ -215,7 +216,8 @@ impl Subscriber {
     ) -> Result<(), String> {
         let too_many = || {
             format!(
-                "a connection listens to {MOST} configurations at most, each in {MOST_SPELLINGS} spellings"
+                "a connection can listen to at most {MOST} configurations, each with at most \
+                 {MOST_SPELLINGS} tenant spellings"
             )
         };
         let mut registered = self.registered();
@@ -228,20 +230,20 @@ impl Subscriber {
         let names = registered.entry(key.clone()).or_default();
         let before = names.extract_if(.., |name| name.tenant == new.tenant).next();
         if let Some(before) = before.filter(|before| before.held.md5() == new.held.md5()) {
-            // It knows since when.
+            // Preserve the earlier timestamp.
             new.held = before.held;
         }
         if names.len() == MOST_SPELLINGS {
             return Err(too_many());
         }
-        names.reserve_exact(1); // hardly ever a second one
+        names.reserve_exact(1); // There is rarely a second spelling.
         names.push(new);
         drop(registered);
         index.listen(key, self.number, self.clone());
         Ok(())
     }
 
-    /// It is answered with this text of `key`, or that there is none.
+    /// Records that the client was sent this version of `key`, or that it does not exist.
     pub(super) fn is_sent(&self, key: &ConfigKey, md5: Option<Md5>) {
         for name in self.registered().get_mut(key).into_iter().flatten() {
             name.held = Held::sent(md5, self.clock.date());
@@ -256,7 +258,7 @@ impl Subscriber {
         index.leave(key, self.number);
     }
 
-    /// Its connection has ended.
+    /// Removes all registrations after the connection has closed.
     pub(super) fn leave_all(&self, index: &Index) {
         let mut locked = self.registered();
         let registered = std::mem::take(&mut *locked);
@@ -267,10 +269,10 @@ impl Subscriber {
 }
 
 impl Listener for Subscriber {
-    /// What the client registered with does not count: it may not register again after each change (C-091).
+    /// Ignores the registered MD5, because the client may not register again after each change (C-091).
     fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>) {
         let Some(connection) = self.connection.upgrade() else { return };
-        // The tag of a client comes with its requests: whoever may have one is told of changes for any.
+        // Tags arrive per request, so notify about changes for any tag.
         let is_same = |tag: Option<&str>| {
             let reader = Reader { tag, ..reader(&connection) };
             seen(before, reader) == seen(after, reader)
@@ -306,18 +308,16 @@ impl Listener for Subscriber {
     }
 }
 
-/// `ConfigChangeNotifyRequest`: something changed, and the client is to ask what.
+/// `ConfigChangeNotifyRequest`, which prompts the client to fetch the configuration.
 #[derive(Clone)]
 struct Notice {
     key: ConfigKey,
-    /// as the client wrote it
+    /// As spelled by the client.
     tenant: Option<ArcStr>,
-    /// how often it was sent
     tries: u8,
     clock: Clock,
 }
 
-/// What it says.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Noticed<'a> {
@@ -329,7 +329,7 @@ struct Noticed<'a> {
 
 impl std::fmt::Debug for Notice {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Notice").field("key", &self.key).finish_non_exhaustive()
+        f.debug_struct("ChangeNotification").field("key", &self.key).finish_non_exhaustive()
     }
 }
 
@@ -340,7 +340,7 @@ impl Question for Notice {
         (asked("ConfigChangeNotifyRequest", "config", id, &noticed), Bytes::new())
     }
 
-    /// It is sent again, until that was done often enough.
+    /// Retries until the attempt limit is reached.
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         if self.tries < TRIES {
             by.ask(self.clock.now(), Arc::new(Self { tries: self.tries + 1, ..Self::clone(&self) }));

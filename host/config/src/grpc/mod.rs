@@ -1,4 +1,5 @@
-//! Configurations over gRPC: asking, publishing and removing.
+//! gRPC handlers that query, publish and remove configurations.
+//!
 //! Source: Nacos `com.alibaba.nacos.config.server.remote`.
 
 mod listen;
@@ -26,10 +27,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use watch::Watches;
 
-/// Times that a client is told of a change it does not acknowledge. It asks by itself, later, and stays connected.
+/// Maximum attempts for an unacknowledged notification. The client then stays connected and catches up by
+/// polling.
 const TRIES: u8 = 5;
 
-/// What requests work on: the centre, and which connection listens to what.
+/// State of the gRPC configuration handlers, including each connection's listeners.
 pub struct Listeners {
     configs: Configs,
     clock: Clock,
@@ -38,13 +40,13 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Nobody listens yet.
+    /// Creates the service without listeners.
     pub fn new(configs: Configs, clock: Clock) -> Arc<Self> {
         let watches = Watches::of(configs.index(), &clock);
         Arc::new(Self { configs, clock, subscribers: DashMap::new(), watches })
     }
 
-    /// Adds all requests about configurations.
+    /// Registers all configuration handlers.
     pub fn requests(self: &Arc<Self>, table: &mut Table) {
         let mut of_configs = table.of(self, Thing::Configs);
         of_configs.read("ConfigQueryRequest", "ConfigQueryResponse", answers!(query));
@@ -69,7 +71,7 @@ impl Module for Listeners {
     }
 }
 
-/// A configuration as a client names it.
+/// A configuration name as sent by a client.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Named {
@@ -84,7 +86,7 @@ struct Named {
 }
 
 impl Named {
-    /// The configuration, if whoever asks may do with it what he asks for.
+    /// Returns the validated key if the caller is authorized for it.
     fn key(&self, ask: &Ask<'_, Listeners>) -> Result<ConfigKey, Refusal> {
         let key = self.named()?;
         ask.allow(&key)?;
@@ -160,8 +162,8 @@ struct Publish {
     addition_map: Option<BTreeMap<String, Option<String>>>,
 }
 
-/// What a client is answered that asks for a configuration. Fields are never null, and there is a `tag` for nobody: some
-/// SDKs cannot read it (C-077).
+/// Response to a query. Fields are never null, and `tag` is omitted because some SDKs cannot parse it
+/// (C-077).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Queried<'a> {
@@ -173,7 +175,7 @@ struct Queried<'a> {
     beta: bool,
 }
 
-/// There is none (C-076).
+/// Response to a query for a missing configuration (C-076).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Missing {
@@ -185,7 +187,7 @@ struct Missing {
     success: bool,
 }
 
-/// `errorCode` of a configuration that is not there. Source: Nacos `ConfigQueryResponse.CONFIG_NOT_FOUND`.
+/// `errorCode` of a missing configuration. Source: Nacos `ConfigQueryResponse.CONFIG_NOT_FOUND`.
 const NOT_FOUND: i32 = 300;
 
 fn tag<'r>(request: &'r Payload, named: &'r Named) -> (Option<&'r str>, Option<&'r str>) {
@@ -193,12 +195,12 @@ fn tag<'r>(request: &'r Payload, named: &'r Named) -> (Option<&'r str>, Option<&
     (request.header("Vipserver-Tag").and_then(text), text(&named.tag))
 }
 
-/// Who changes something: who he is, or whom he says he is where nobody has to show it.
+/// Returns the author of a change: the authenticated user, or else the claimed name.
 fn author(ask: &Ask<'_, Listeners>, said: Option<&str>) -> Author {
     Author::new(ask.who.name().or(said), &ask.connection.ip)
 }
 
-/// Who is at the other end, but for tags: those come with each request.
+/// Returns the connection's reader attributes, except tags, which arrive per request.
 fn reader(connection: &Connection) -> Reader<'_> {
     Reader { ip: &connection.ip, labels: connection.setup().map(|setup| &setup.labels), ..Reader::default() }
 }
@@ -210,7 +212,7 @@ async fn query(ask: &Ask<'_, Listeners>, named: Named) -> Outcome {
     let key = named.key(ask)?;
     let found = ask.app.configs.read(&key, reader).await?;
     let found = found.as_ref().and_then(|found| Some((found, found.version()?)));
-    // The version for a tag that is asked for by name is not what the client goes by.
+    // A version requested by explicit tag is not the one that the client runs with.
     if let (None, Some(subscriber)) = (wanted_tag, ask.app.subscribers.get(&ask.connection.id)) {
         subscriber.is_sent(&key, found.map(|(_, version)| version.md5));
     }

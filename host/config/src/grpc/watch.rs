@@ -1,4 +1,6 @@
-//! `ConfigFuzzyWatchRequest` of 3.x clients: hearing of configurations whose names match a pattern, as they come and go.
+//! `ConfigFuzzyWatchRequest` of 3.x clients: notifications when configurations that match a pattern are
+//! created or deleted.
+//!
 //! Source: Nacos `ConfigFuzzyWatchContextService`, `ConfigFuzzyWatchSyncNotifier`.
 
 use super::{Listeners, TRIES, invalid};
@@ -23,11 +25,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 const MAX_NODE_PATTERNS: usize = 2_000;
 /// Patterns that one caller may add to them. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.count`.
 const MOST_PATTERNS: usize = 20;
-/// Configurations that one pattern may match. Source: Nacos `nacos.config.fuzzy.watch.max.pattern.match.config.count`.
+/// Maximum number of matches per pattern. Source: Nacos
+/// `nacos.config.fuzzy.watch.max.pattern.match.config.count`.
 const MOST_MATCHES: usize = 500;
 /// Configurations in one message. Source: Nacos `nacos.config.push.batchSize`.
 const BATCH: usize = 20;
-/// Characters of a wrong pattern that are shown.
+/// Maximum length of an invalid pattern quoted in an error.
 const SHOWN: usize = 256;
 
 const ADDED: &str = "ADD_CONFIG";
@@ -43,7 +46,7 @@ const FINISH: &str = "FINISH_FUZZY_WATCH_INIT_NOTIFY";
 pub(super) struct WatchRequest {
     #[serde(deserialize_with = "lenient::text")]
     group_key_pattern: String,
-    /// what the client knows already
+    /// The keys that the client already has.
     received_group_keys: Option<BTreeSet<String>>,
     #[serde(deserialize_with = "lenient::text")]
     watch_type: String,
@@ -51,7 +54,7 @@ pub(super) struct WatchRequest {
     initializing: bool,
 }
 
-/// Who watches what.
+/// Watched patterns and their connections.
 pub(super) struct Watches {
     patterns: Mutex<HashMap<ArcStr, Watched>>,
     clock: Clock,
@@ -65,7 +68,7 @@ struct Watched {
 }
 
 impl Watches {
-    /// Hears of what comes and goes in `index`.
+    /// Creates the registry and subscribes it to creations and deletions in `index`.
     pub(super) fn of(index: &Index, clock: &Clock) -> Arc<Self> {
         let watches = Arc::new(Self { patterns: Mutex::default(), clock: clock.clone() });
         let told = Arc::clone(&watches);
@@ -77,7 +80,7 @@ impl Watches {
         self.patterns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// False when there are too many patterns.
+    /// Adds a watch. Returns `false` if there are too many patterns.
     fn add(&self, pattern: &Pattern, caller: &str, connection: &Arc<Connection>) -> bool {
         let mut patterns = self.patterns();
         let own = || patterns.values().filter(|watched| *watched.caller == *caller).count();
@@ -101,7 +104,7 @@ impl Watches {
         });
     }
 
-    /// Its connection has ended.
+    /// Removes all watches of a closed connection.
     pub(super) fn forget(&self, id: &ArcStr) {
         self.patterns().retain(|_, watched| {
             watched.by.remove(id);
@@ -109,7 +112,7 @@ impl Watches {
         });
     }
 
-    /// Once to each connection, however many of its patterns match.
+    /// Notifies each connection once, however many of its patterns match.
     fn appeared(&self, key: &ConfigKey, is_there: bool) {
         let patterns = self.patterns();
         let matching = patterns.values().filter(|watched| fits(&watched.pattern, key));
@@ -131,7 +134,8 @@ impl Watches {
         connection.ask(self.clock.now(), Arc::new(telling));
     }
 
-    /// Tells the connection what it does not know yet. Nothing comes or goes meanwhile, so that it hears of that after this.
+    /// Sends the difference to the client's known keys. Holds the lock, so that concurrent changes are sent
+    /// afterwards.
     fn sync(
         &self,
         connection: &Arc<Connection>,
@@ -165,7 +169,7 @@ fn fits(pattern: &Pattern, key: &ConfigKey) -> bool {
     pattern.matches(key.namespace(), key.group(), key.data_id())
 }
 
-/// The messages of a first difference that were not taken yet, and what follows the last of them.
+/// The number of unacknowledged sync batches, and the message to send after the last one.
 #[derive(Debug)]
 struct Open {
     batches: AtomicUsize,
@@ -183,7 +187,7 @@ enum Message {
         contexts: Vec<Context>,
         sync_type: &'static str,
         total_batch: usize,
-        /// from 1
+        /// Starts at 1.
         current_batch: usize,
     },
     /// `ConfigFuzzyWatchChangeNotifyRequest`
@@ -222,12 +226,11 @@ impl Message {
     }
 }
 
-/// A message on its way to one client.
+/// A pending message to one client.
 #[derive(Clone)]
 struct Telling {
     message: Arc<Message>,
     open: Option<Arc<Open>>,
-    /// how often it was sent
     tries: u8,
     clock: Clock,
 }
@@ -251,7 +254,7 @@ impl Question for Telling {
         }
     }
 
-    /// It is sent again, until that was done often enough; the client asks for the difference by itself, later.
+    /// Retries until the attempt limit is reached. The client later requests the difference itself.
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         if self.tries < TRIES {
             by.ask(self.clock.now(), Arc::new(Self { tries: self.tries + 1, ..Self::clone(&self) }));
@@ -269,7 +272,7 @@ pub(super) async fn watch(ask: &Ask<'_, Listeners>, request: WatchRequest) -> Ou
     }
     let wrong = || {
         let text = text.chars().take(SHOWN).collect::<String>();
-        Refusal::Own(invalid(format!("{text} is no namespace>>group>>dataId pattern")))
+        Refusal::Own(invalid(format!("invalid pattern {text}: expected namespace>>group>>dataId")))
     };
     let over = |error_code, message: &str| {
         Refusal::Own(Failure { result_code: codes::FAIL, error_code, message: message.into() })
@@ -279,7 +282,7 @@ pub(super) async fn watch(ask: &Ask<'_, Listeners>, request: WatchRequest) -> Ou
     if !watches.add(&pattern, ask.who.name().unwrap_or(&connection.ip), connection) {
         return Err(over(50310, "fuzzy watch pattern over limit"));
     }
-    // Looked up after it was added, so that nothing is missed in between.
+    // Search after adding the watch, so that no change is missed.
     let matches: BTreeSet<ConfigKey> = index
         .some(pattern.place(Thing::Configs).namespace, MOST_MATCHES, |key| fits(&pattern, key))
         .into_iter()
@@ -289,11 +292,11 @@ pub(super) async fn watch(ask: &Ask<'_, Listeners>, request: WatchRequest) -> Ou
     let received: BTreeSet<ConfigKey> =
         received.iter().take(MOST_MATCHES).filter_map(|key| ConfigKey::of_group_key(key)).collect();
     let added = matches.difference(&received).cloned().collect();
-    // At the limit nobody can tell one that is gone from one that is beyond the limit.
+    // At the limit, a deleted configuration cannot be distinguished from one that was cut off.
     let gone = received.difference(&matches).filter(|key| !is_full && fits(&pattern, key)).cloned().collect();
     watches.sync(connection, &pattern, request.initializing, (index, added, gone));
     if connection.is_over() {
-        // It ended meanwhile, perhaps before there was a watch to forget.
+        // The connection closed meanwhile, possibly before the watch was added, so clean up again.
         watches.forget(&connection.id);
     }
     if is_full {

@@ -1,4 +1,4 @@
-//! What a request asks for, and doing it.
+//! Request parsing and operations shared by all API versions.
 
 use super::Call;
 use crate::guards::{GuardError, Guards};
@@ -14,7 +14,7 @@ use muster_protocols::http::reply::Reply;
 use muster_protocols::http::router::{Outcome, Version};
 use std::collections::HashSet;
 
-/// The tag in the header of the request.
+/// Returns the client's tag from the request header.
 pub(super) fn tag<'c>(call: &'c Call<'_>) -> Option<&'c str> {
     header_text(&call.head.headers, super::text::VIPSERVER_TAG).map(str::trim).filter(|tag| !tag.is_empty())
 }
@@ -26,7 +26,7 @@ pub(super) fn guards<'c>(call: &'c Call<'_>) -> Result<Guards<'c>, GuardError> {
     Guards::read(params.chain(headers))
 }
 
-/// What this generation calls the group.
+/// Returns the name of the group parameter in this API version.
 pub(super) fn group_name(version: Version) -> &'static str {
     match version {
         Version::V1 | Version::V2 => "group",
@@ -34,7 +34,7 @@ pub(super) fn group_name(version: Version) -> &'static str {
     }
 }
 
-/// The namespace, whichever word the client has for it.
+/// Returns the namespace from `namespaceId` or `tenant`.
 pub(super) fn namespace<'c>(call: &'c Call<'_>) -> Result<&'c str, ApiError> {
     let text = call.params.get_any(&["namespaceId", "tenant"]).unwrap_or_default();
     validate::namespace(text)?;
@@ -48,10 +48,10 @@ pub(super) fn missing(call: &Call<'_>, name: &'static str) -> ApiError {
     }
 }
 
-/// The configuration that is named.
+/// Returns the key of the requested configuration.
 ///
 /// # Errors
-/// Missing, or not a name; or nothing that whoever asks may read, or write where that is asked for.
+/// Fails if the name is missing or invalid, or if the caller lacks the route's permission for it.
 pub(super) fn key(call: &Call<'_>) -> Result<ConfigKey, ApiError> {
     let group = group_name(call.version);
     let data_id = call.params.get("dataId").ok_or_else(|| missing(call, "dataId"))?;
@@ -63,16 +63,16 @@ pub(super) fn key(call: &Call<'_>) -> Result<ConfigKey, ApiError> {
     Ok(key)
 }
 
-/// Who changes something: who he is, or whom he says he is where nobody has to show it.
+/// Returns the author of a change: the authenticated user, or else the claimed name.
 pub(super) fn author(call: &Call<'_>) -> Author {
     let user = call.who.name().or_else(|| call.params.get_any(&["src_user", "srcUser", "username"]));
     Author::new(user, &call.client())
 }
 
-/// Publishes what the request holds, and says in a header of `answer` what is wrong with the text.
+/// Publishes the request's content, and reports any syntax error in a header of `response`.
 pub(super) async fn publish(call: &Call<'_>, mut answer: Reply) -> Outcome {
     if call.file.is_some() {
-        return Err(ApiError::illegal("a text is sent as the ordinary field 'content', not as a file"));
+        return Err(ApiError::illegal("send the content as the ordinary field 'content', not as a file"));
     }
     let key = key(call)?;
     let text = call.params.raw("content").ok_or_else(|| missing(call, "content"))?;
@@ -113,10 +113,10 @@ pub(super) fn ascii_header(message: &str) -> Option<HeaderValue> {
     HeaderValue::try_from(text).ok()
 }
 
-/// Says where a text that was published cannot be read.
+/// Response header that reports a syntax error in published content.
 const MISTAKE: HeaderName = HeaderName::from_static("muster-syntax");
 
-/// The type that is named, or that the ending of the data id says. A word that is none means text (C-017).
+/// Returns the given type, or infers it from the data id's extension. An unknown type means text (C-017).
 pub(crate) fn kind(word: Option<&str>, key: &ConfigKey) -> Option<Kind> {
     match word {
         Some(word) => Some(Kind::of(word).unwrap_or_default()),
@@ -153,7 +153,7 @@ pub(super) async fn stop_beta(call: &Call<'_>) -> Result<(), ApiError> {
 pub(super) fn ids(list: &str) -> Result<HashSet<u64>, ApiError> {
     let ids: Result<_, _> =
         list.split(',').map(str::trim).filter(|id| !id.is_empty()).map(str::parse).collect();
-    ids.map_err(|_| ApiError::illegal("ids is a list of numbers, separated by commas"))
+    ids.map_err(|_| ApiError::illegal("ids must be a comma-separated list of numbers"))
 }
 
 /// Deletes the configurations with the listed ids. Unknown ids are skipped.
@@ -168,28 +168,28 @@ pub(super) async fn remove_listed(call: &Call<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Reads are of what this node has, which may be a moment behind the others; with `consistency=strong` they are not.
+/// Waits for a read barrier if `consistency=strong`. Other reads are local and may be slightly stale.
 pub(super) async fn fresh(call: &Call<'_>) -> Result<(), ApiError> {
     match call.params.get("consistency") {
         None | Some("default") => Ok(()),
         Some("strong") => call.app.configs.fresh().await.map_err(|error| ApiError::unavailable(&error)),
-        Some(other) => Err(ApiError::illegal(format!("consistency is 'strong' or 'default', not '{other}'"))),
+        Some(other) => Err(ApiError::illegal(format!("consistency must be 'strong' or 'default', not '{other}'"))),
     }
 }
 
-/// What the client sees of the configuration that it names, where that is in memory; else [`read`] has to be asked.
+/// Returns the version visible to the client on a cache hit. On a miss, call [`read`].
 pub(super) fn at_hand(call: &Call<'_>) -> Result<Option<Option<Found>>, ApiError> {
     if call.params.get("consistency").is_some() {
         return Ok(None);
     }
-    // Only gray versions ask who reads, and few configurations have any.
+    // Only gray versions depend on the client's address, and few configurations have any.
     Ok(call.app.configs.at_hand(&key(call)?, |config| {
         let ip = if config.gray.is_empty() { String::new() } else { call.client() };
         crate::visible(config, reader(call, &ip))
     }))
 }
 
-/// What the client sees of the configuration that it names.
+/// Returns the version of the requested configuration that is visible to the client.
 pub(super) async fn read(call: &Call<'_>) -> Result<Option<Found>, ApiError> {
     fresh(call).await?;
     let (key, ip) = (key(call)?, call.client());
@@ -200,7 +200,7 @@ fn reader<'c>(call: &'c Call<'_>, ip: &'c str) -> Reader<'c> {
     Reader { ip, tag: tag(call), wanted_tag: call.params.get("tag"), labels: None }
 }
 
-/// Whether the parameter `name` says yes.
+/// Returns whether the parameter `name` is `true`.
 pub(super) fn says(call: &Call<'_>, name: &str) -> bool {
     call.params.get(name).is_some_and(is_true)
 }

@@ -1,4 +1,4 @@
-//! `…/cs/capacity`: how many configurations there may be. Source: Nacos `CapacityController`, `CapacityControllerV3`.
+//! `…/cs/capacity`: configuration quotas. Source: Nacos `CapacityController`, `CapacityControllerV3`.
 
 use super::{Call, Centre};
 use ::http::StatusCode;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 const V1: Family = Family::new(Version::V1, Dialect::Rest).behind(Gate::Admin, "/v3/admin/cs/capacity");
 const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 
-/// What is shown where no number was set. Source: Nacos `PropertyUtil`.
+/// Returns the quota that is reported when none is set. Source: Nacos `PropertyUtil`.
 const fn shown_quota(scope: &Scope) -> u64 {
     match scope {
         Scope::Cluster => 100_000,
@@ -23,7 +23,7 @@ const fn shown_quota(scope: &Scope) -> u64 {
     }
 }
 
-/// The same for the others.
+/// Reported defaults of the other limits.
 const MAX_SIZE: u64 = 102_400;
 const MAX_AGGR_COUNT: u64 = 10_000;
 const MAX_AGGR_SIZE: u64 = 1_024;
@@ -35,10 +35,10 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     }
 }
 
-/// What is asked about, the word for it, and its name as the client gave it.
+/// Returns the requested scope, with the name and value of the parameter that selects it.
 ///
 /// # Errors
-/// It is not named, or in a namespace that whoever asks does not see.
+/// Fails if no scope is given, or if the caller cannot see its namespace.
 fn asked<'c>(call: &'c Call<'_>) -> Result<(Scope, &'static str, &'c str), ApiError> {
     let (scope, word, name) = named(call)?;
     let namespace = if let Scope::Namespace(namespace) = &scope { namespace } else { PUBLIC };
@@ -66,7 +66,7 @@ fn named<'c>(call: &'c Call<'_>) -> Result<(Scope, &'static str, &'c str), ApiEr
     }
     validate::namespace(namespace)?;
     match canonical_namespace(namespace) {
-        PUBLIC => Err(ApiError::illegal("the default namespace has a quota for each of its groups")),
+        PUBLIC => Err(ApiError::illegal("quotas in the default namespace are set per group")),
         other => Ok((Scope::Namespace(other.to_owned()), of_namespace, namespace)),
     }
 }
@@ -86,7 +86,7 @@ fn get(call: &Call<'_>) -> Outcome {
         "gmtModified": null,
         word: name,
     });
-    // What counts, beside what Nacos shows.
+    // Adds the enforced values to the Nacos fields.
     if set != Quota::default() {
         shown["set"] = json!({"quota": set.quota, "maxSize": set.max_size});
     }

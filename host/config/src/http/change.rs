@@ -1,4 +1,4 @@
-//! Both sides of a change in one answer. Source: Nacos 2.5 `ConfigHistoryInfoDetail`.
+//! The state before and after a change. Source: Nacos 2.5 `ConfigHistoryInfoDetail`.
 
 use super::history::{date, gray_name, more, publish_type, slot_for};
 use super::lists::send_json;
@@ -11,11 +11,11 @@ use muster_protocols::http::reply;
 use muster_protocols::http::router::Outcome;
 use serde_json::{Value, json};
 
-/// Records that are read at a time to find what followed a change, and how often.
+/// Number of history records read at a time when searching for the next change.
 const PAGE: usize = 500;
 const PAGES: usize = 100;
 
-/// One side of it.
+/// The state before or after a change.
 #[derive(Default)]
 struct Side {
     md5: String,
@@ -35,10 +35,10 @@ impl Side {
     }
 }
 
-/// The change with the number `nid`.
+/// Returns the change with the history id `nid`.
 pub(super) async fn v2(call: &Call<'_>) -> Outcome {
     let (key, number) = (ask::key(call)?, call.params.required_number("nid")?);
-    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
+    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "history record not found");
     let configs = &call.app.configs;
     let past = configs.past_record(&key, number).await?.ok_or_else(missing)?;
     let is_update = past.operation == Operation::Update;
@@ -66,7 +66,7 @@ fn describe(
     result: Option<(Past, String)>,
 ) -> Value {
     let this = Side::of(&past, text);
-    // A record of a new text has that, others what there was before.
+    // An insert records the new content; other operations record the previous content.
     let (before, after) = match past.operation {
         Operation::Insert => (Side::default(), this),
         Operation::Delete => (this, Side::default()),

@@ -1,4 +1,4 @@
-//! Which version a client gets, and why; and who has which.
+//! Explains which version a client receives, and which version each listener has.
 
 use super::listen::{heard, reply_for_client};
 use super::{Call, ask};
@@ -24,13 +24,13 @@ pub(super) fn routes(table: &mut Routes<'_, super::Centre>) {
     table.read(V3, GET, "/v3/admin/muster/explain/listener", later!(of_listener));
 }
 
-/// A version, in the order in which they are tried.
+/// A version and whether it matches the client. Listed in evaluation order.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Tried {
-    /// blank for the formal one
+    /// Empty for the formal version.
     name: String,
-    /// `beta`, `tag` or `labels`, and who that is; none for everybody
+    /// The `beta`, `tag` or `labels` rule; `None` for the formal version.
     rule: Option<serde_json::Value>,
     fits: bool,
     md5: String,
@@ -51,7 +51,7 @@ impl Tried {
     }
 }
 
-/// A client that listens, and the version that it has.
+/// A listener and the version that it has.
 #[derive(Serialize)]
 struct Listens {
     ip: String,
@@ -79,7 +79,8 @@ struct AtAddress {
     silent_members: usize,
 }
 
-/// As the client's own member says it, who knows its tag and labels; by the address alone where that is of an older release.
+/// Returns the status reported by the client's member, which knows its tag and labels. For a member of an
+/// older release, evaluates by address only.
 fn holding(configs: &Configs, heard: &Heard) -> Holding {
     heard.holding.clone().unwrap_or_else(|| {
         let (config, reader) =
@@ -103,7 +104,7 @@ fn tried(config: &Config, reader: Reader<'_>) -> Vec<Tried> {
 async fn of_config(call: &Call<'_>) -> Outcome {
     let key = ask::key(call)?;
     let missing =
-        || ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("there is no configuration {key}"));
+        || ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("configuration {key} not found"));
     let config = call.app.configs.index().get(&key).ok_or_else(missing)?;
     let labels = call.params.get("labels").map(GrayRule::labels);
     let labels: Option<BTreeMap<ArcStr, ArcStr>> = match labels {
@@ -111,7 +112,7 @@ async fn of_config(call: &Call<'_>) -> Outcome {
             Some(labels.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
         }
         None => None,
-        Some(_) => return Err(ApiError::illegal("labels is a list such as region=eu,zone=a")),
+        Some(_) => return Err(ApiError::illegal("labels must be a list such as region=eu,zone=a")),
     };
     let ip = call.params.get("ip");
     let reader = Reader {
@@ -142,10 +143,10 @@ async fn of_config(call: &Call<'_>) -> Outcome {
     reply::data(&Aggregated { value, missing })
 }
 
-/// What the clients at an address listen to, as far as whoever asks may see it.
+/// Lists the configurations that clients at an address listen to, filtered by the caller's permissions.
 async fn of_listener(call: &Call<'_>) -> Outcome {
     let ip = call.params.required("ip")?;
-    let address: IpAddr = ip.parse().map_err(|_| ApiError::illegal(format!("'{ip}' is no IP address")))?;
+    let address: IpAddr = ip.parse().map_err(|_| ApiError::illegal(format!("'{ip}' is not an IP address")))?;
     let ip = address.to_canonical().to_string();
     let configs = call.app.configs.clone();
     reply_for_client(call, &ip.clone(), move |Aggregated { value: mut heard, missing }| {

@@ -1,4 +1,4 @@
-//! The past of configurations, as each generation shows it. Source: Nacos `ConfigHistoryInfo`.
+//! Configuration history in the format of each API version. Source: Nacos `ConfigHistoryInfo`.
 
 use super::Call;
 use super::lists::{Form, send_json};
@@ -18,7 +18,7 @@ use muster_protocols::http::router::Outcome;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// A record of v1 and v2.
+/// A history record in v1 and v2.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Record<'a> {
@@ -74,10 +74,10 @@ pub(super) fn gray_name(past: &Past) -> &str {
     past.gray.as_ref().map_or("", |(name, _)| name)
 }
 
-/// Bytes of the longest text that is checked for who looks at a record.
+/// Maximum size of content that is syntax-checked when a record is displayed.
 const LONGEST_CHECKED: usize = 1 << 20;
 
-/// What else is known of it, as JSON text; with the text, also what is wrong with that.
+/// Returns the record's `extInfo` JSON. Includes any syntax error if the content is given.
 pub(super) fn more(past: &Past, text: Option<&str>) -> String {
     let mistake = text.filter(|text| text.len() <= LONGEST_CHECKED && past.version.encrypted_key.is_empty());
     let mistake =
@@ -101,17 +101,17 @@ pub(super) fn more(past: &Past, text: Option<&str>) -> String {
     Value::Object(known.collect::<Map<_, _>>()).to_string()
 }
 
-/// As JSON libraries of Java write a date, in UTC.
+/// Formats a date in UTC as Java's JSON libraries do.
 pub(super) fn date(millis: u64) -> String {
     format_utc(Millis(millis), "%FT%T%.3f+00:00")
 }
 
-/// `20240504160000`
+/// Formats a date as `20240504160000`.
 pub(super) fn stamp(date: Millis) -> String {
     format_utc(date, "%Y%m%d%H%M%S")
 }
 
-/// A record of v3.
+/// A history record in v3.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Record3<'a> {
@@ -153,7 +153,7 @@ impl<'a> Record3<'a> {
     }
 }
 
-/// How a generation writes a record.
+/// Renders a record in the format of one API version.
 type Write = for<'a> fn(&'a ConfigKey, u64, &'a Past, Option<&'a str>) -> Result<Value, ApiError>;
 
 fn json(record: &impl Serialize) -> Result<Value, ApiError> {
@@ -168,7 +168,7 @@ fn new(key: &ConfigKey, number: u64, past: &Past, content: Option<&str>) -> Resu
     json(&Record3::new(key, number, past, content))
 }
 
-/// A longer one is cut to this. Source: Nacos `HistoryController`.
+/// Larger page sizes are clamped. Source: Nacos `HistoryController`.
 const LONGEST_PAGE: usize = 500;
 
 async fn list(call: &Call<'_>, write: Write) -> Result<Page<Value>, ApiError> {
@@ -208,7 +208,7 @@ impl Loaded {
     }
 }
 
-/// The record of the number `nid`; none when there is none.
+/// Returns the record with the id `nid`, if it exists.
 async fn one(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     let (key, number) = (ask::key(call)?, call.params.required_number("nid")?);
     if let Some(past) = call.app.configs.past_record(&key, number).await? {
@@ -216,7 +216,7 @@ async fn one(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     }
     match call.app.configs.past_owner(number).await? {
         None => Ok(None),
-        // Whoever may read one configuration may not read the past of all others (C-048).
+        // Permission to read one configuration must not expose the history of others (C-048).
         Some(_) => {
             let text = "Please check dataId, group or namespaceId.";
             Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
@@ -224,10 +224,11 @@ async fn one(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     }
 }
 
-/// Records among which the last change for everybody is looked for: between two of them may be some of gray versions.
+/// Maximum number of records searched for the last change of the formal version. Gray changes may lie in
+/// between.
 const LOOKED_AT: usize = 100;
 
-/// The newest record of a text that the configuration with the id `id` had before (C-049).
+/// Returns the newest record with earlier content of the configuration `id` (C-049).
 async fn previous(call: &Call<'_>) -> Result<Option<Loaded>, ApiError> {
     let (key, id): (_, u64) = (ask::key(call)?, call.params.required_number("id")?);
     let mut newest = call.app.configs.past(&key, 0, LOOKED_AT).await?.records.into_iter();
@@ -242,7 +243,7 @@ pub(super) async fn slot_for(call: &Call<'_>, bytes: u64) -> Result<Option<Slot>
 }
 
 async fn there(found: Option<Loaded>, write: Write) -> Outcome {
-    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such record");
+    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "history record not found");
     found.ok_or_else(missing)?.send(write, true).await
 }
 
@@ -288,17 +289,17 @@ pub(super) async fn v3_previous(call: &Call<'_>) -> Outcome {
     there(previous(call).await?, new).await
 }
 
-/// All configurations of a namespace, as v1 lists them.
+/// Lists all configurations of a namespace in the v1 format.
 pub(super) async fn v1_configs(call: &Call<'_>) -> Outcome {
     search::all(call).await?.reply(Form::V1All)
 }
 
-/// The same of v2.
+/// Lists all configurations of a namespace in the v2 format.
 pub(super) async fn v2_configs(call: &Call<'_>) -> Outcome {
     search::all(call).await?.reply(Form::V2All)
 }
 
-/// The same of v3.
+/// Lists all configurations of a namespace in the v3 format.
 pub(super) async fn v3_configs(call: &Call<'_>) -> Outcome {
     search::all(call).await?.reply(Form::V3All)
 }

@@ -1,4 +1,4 @@
-//! Long polls of 1.x clients, and who listens to what. Source: Nacos `LongPollingService`, `MD5Util`.
+//! Long polling for 1.x clients, and listener queries. Source: Nacos `LongPollingService`, `MD5Util`.
 
 use super::Call;
 use super::ask;
@@ -24,21 +24,21 @@ use std::time::Duration;
 
 const WORD: char = '\u{2}';
 const LINE: char = '\u{1}';
-/// Configurations in one poll. Source: Nacos `MD5Util`.
+/// Maximum number of configurations in one poll. Source: Nacos `MD5Util`.
 const MOST: usize = 10_000;
 /// One more than an MD5 has, so that no longer text is cut to a valid one.
 const MAX_MD5_CHARS: usize = 33;
-/// A poll is answered so much before its client gives up, and held no shorter than that. Source: Nacos `SwitchService`,
-/// `FIXED_DELAY_TIME` and `MIN_LONG_POOLING_TIMEOUT`.
+/// A poll is answered this long before the client's timeout, but is held for at least the minimum below.
+/// Source: Nacos `SwitchService`, `FIXED_DELAY_TIME` and `MIN_LONG_POOLING_TIMEOUT`.
 const EARLIER: Duration = Duration::from_millis(500);
 const LEAST: Duration = Duration::from_secs(10);
-/// No client of Nacos's waits so long.
+/// Longer than the timeout of any Nacos client.
 const LONGEST: Duration = Duration::from_secs(120);
 
-/// A configuration as the client named it.
+/// A configuration name as sent by the client.
 struct Line {
     key: ConfigKey,
-    /// none where it named none, or a blank one: it is answered alike (C-057 to C-060)
+    /// `None` if absent or blank; the response then omits it too (C-057 to C-060).
     tenant: Option<Box<str>>,
 }
 
@@ -70,13 +70,13 @@ fn parse(text: &str) -> Result<Vec<(Line, Watched)>, ApiError> {
     if lines.is_empty() || lines.len() > MOST { Err(invalid()) } else { Ok(lines) }
 }
 
-/// Answers which of the client's configurations are out of date: now, or when one becomes so.
+/// Responds with the client's outdated configurations, waiting for a change if there are none.
 pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
     let text = call.params.raw("Listening-Configs").unwrap_or_default();
     // Some clients encode it twice.
     let decoded = percent_encoding::percent_decode_str(text).decode_utf8_lossy();
     let text = if text.contains(WORD) { text } else { &*decoded };
-    // Nothing is said of what the client may not read: to him it never changes.
+    // Configurations that the client may not read are never reported as changed.
     let (allowed, others): (Vec<_>, Vec<_>) =
         parse(text)?.into_iter().partition(|(_, watched)| call.allow(&watched.key).is_ok());
     if let (true, Some((_, first))) = (allowed.is_empty(), others.first()) {
@@ -112,7 +112,7 @@ pub(super) fn poll(call: &Call<'_>) -> Result<Hold, ApiError> {
     }))
 }
 
-/// The lines that are out of date, encoded as a form is (C-061); nothing when there are none.
+/// Returns the outdated lines, form-encoded (C-061).
 fn changed(lines: &[Line], outdated: &[usize]) -> String {
     let mut text = String::new();
     for Line { key, tenant } in outdated.iter().filter_map(|place| lines.get(*place)) {
@@ -125,10 +125,11 @@ fn changed(lines: &[Line], outdated: &[usize]) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
-/// What a long poll for these lines is answered when all of them are out of date. For fuzzing, which has no socket.
+/// Returns the response to a long poll in which all lines are outdated. Lets fuzz targets run without a
+/// socket.
 ///
 /// # Errors
-/// What it is refused with.
+/// Returns the message with which the poll is rejected.
 pub fn all_changed(lines: &str) -> Result<String, String> {
     let lines = parse(lines).map_err(|error| error.text().into_owned())?;
     let (lines, _): (Vec<_>, Vec<_>) = lines.into_iter().unzip();
@@ -142,7 +143,7 @@ fn answer(changed: &str) -> Reply {
     reply
 }
 
-/// A client that does not wait. Old ones look into the headers.
+/// Responds to a short poll. Old clients read the result from the headers.
 fn short(lines: &[Line], outdated: &[usize]) -> Reply {
     let new = changed(lines, outdated);
     let named = outdated.iter().filter_map(|place| lines.get(*place));
@@ -156,10 +157,10 @@ fn short(lines: &[Line], outdated: &[usize]) -> Reply {
     reply
 }
 
-/// Who listens, by address or by configuration, with the MD5 that it has.
+/// The listeners' MD5s, by address or by configuration.
 type Status = Aggregated<BTreeMap<String, String>>;
 
-/// The clients that listen to the configuration that is named.
+/// Returns the listeners of the requested configuration.
 async fn of_config(call: &Call<'_>) -> Result<Status, ApiError> {
     let heard = heard(call, Wanted::Config(ask::key(call)?)).await?;
     Ok(heard.map(|heard| heard.into_iter().map(|heard| (heard.ip, heard.md5)).collect()))
@@ -185,7 +186,7 @@ pub(super) async fn reply_for_client<T: serde::Serialize>(
     send_json(slot, move || view(heard)).await
 }
 
-/// What the client at `ip` listens to: in the namespace that is named, or in all of them.
+/// Returns the configurations that the client at `ip` listens to, in the requested namespace or in all.
 async fn of_client<T: serde::Serialize>(
     call: &Call<'_>,
     view: impl FnOnce(Status) -> T + Send + 'static,
@@ -201,7 +202,7 @@ async fn of_client<T: serde::Serialize>(
     reply_for_client(call, ip, move |heard| view(heard.map(status))).await
 }
 
-/// As v1 says it: the name is misspelt there (C-071).
+/// Renders the v1 format, including its misspelt key (C-071).
 fn v1_status(status: Status) -> Aggregated<Value> {
     status.map(|status| json!({"collectStatus": 200, "lisentersGroupkeyStatus": status}))
 }
@@ -214,7 +215,7 @@ pub(super) async fn v1_of_client(call: &Call<'_>) -> Outcome {
     of_client(call, v1_status).await
 }
 
-/// As v3 says it (C-106).
+/// Renders the v3 format (C-106).
 fn v3_status(query_type: &str, status: Status) -> Aggregated<Value> {
     status.map(|status| json!({"queryType": query_type, "listenersStatus": status}))
 }

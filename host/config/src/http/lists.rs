@@ -1,5 +1,7 @@
-//! Sending lists of configurations. Few long ones are under way at a time, and each is encoded while it is read: however many
-//! clients ask for one and read nothing, the node holds no more than those few.
+//! Responses with lists of configurations.
+//!
+//! Large lists are streamed and their concurrency is limited, which bounds memory however many clients
+//! request one without reading it.
 
 use super::search_result::Listed;
 use super::slots::Slot;
@@ -10,7 +12,7 @@ use muster_protocols::http::router::Outcome;
 use serde::Serialize;
 use std::io::Write;
 
-/// Whether so many configurations, with so many bytes of texts, need a turn.
+/// Returns whether a list of `count` configurations with `bytes` of content needs a permit.
 pub(super) const fn is_long(count: usize, bytes: u64) -> bool {
     count > 1_000 || bytes > 1 << 20
 }
@@ -29,23 +31,23 @@ pub(super) async fn send_json<T: Serialize>(
     super::offload_if(true, move || reply::json(&make())).await?
 }
 
-/// What a list looks like.
+/// Response format of a list.
 #[derive(Clone, Copy)]
 pub(super) enum Form {
-    /// a page of v1 and v2
+    /// A page in v1 and v2.
     Page,
-    /// a page of v3
+    /// A page in v3.
     V3Page,
-    /// a whole namespace, as v1 has it
+    /// A whole namespace in v1.
     V1All,
-    /// the same in the envelope
+    /// A whole namespace in the v2 envelope.
     V2All,
-    /// a whole namespace, as v3 has it
+    /// A whole namespace in v3.
     V3All,
 }
 
 impl Listed {
-    /// The answer with it.
+    /// Builds the response, which is streamed if the list is large.
     pub(super) fn reply(self, form: Form) -> Outcome {
         if self.turn.is_some() {
             return Ok(reply::json_while_sent(move |source| self.write(form, source)));

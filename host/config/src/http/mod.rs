@@ -1,5 +1,7 @@
-//! `/v1/cs`, `/v2/cs` and `/v3/…/cs`: configurations; and namespaces. What all generations do alike is in `ask` and `search`; they differ in
-//! the names of parameters, in what a configuration looks like (`views`) and in how they say what went wrong.
+//! HTTP API for configurations (`/v1/cs`, `/v2/cs`, `/v3/…/cs`) and namespaces.
+//!
+//! Shared logic is in `common` and `search`. The API versions differ in parameter names, JSON shapes
+//! (`views`) and error formats.
 
 mod ask;
 mod capacity;
@@ -36,29 +38,29 @@ use slots::Slots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A request to one of these routes.
 type Call<'a> = muster_protocols::http::Call<'a, Centre>;
 
-/// What the routes work on.
+/// State of the configuration routes.
 pub struct Centre {
     configs: Configs,
-    /// large exports, imports, clones and searches in contents
+    /// Large exports, imports, clones and searches in contents.
     text_searches: Slots,
-    /// long lists that are being sent
+    /// Long lists that are being sent.
     long_lists: Slots,
-    /// large history records that are being sent
+    /// Large history records that are being sent.
     past_texts: Slots,
-    /// searches for the listeners at an address
+    /// Searches for the listeners at an address.
     listener_scans: Slots,
     status: Arc<NodeStatus>,
-    /// the namespaces that anything else is in
+    /// Returns the namespaces in use outside the configuration centre.
     used: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
-    /// requests to the other members
+    /// Client for requests to other members.
     peers: Peers,
 }
 
 impl Centre {
-    /// `used`: the namespaces that anything else is in; they are listed, too.
+    /// Creates the state. `used_namespaces` returns the namespaces in use outside the configuration centre,
+    /// which are listed too.
     pub fn new(
         configs: Configs,
         status: Arc<NodeStatus>,
@@ -93,7 +95,7 @@ async fn offload_if<T: Send + 'static>(
     crate::offload_if(is_heavy, work).await.map_err(|error| ApiError::fault(&error))
 }
 
-/// Adds all routes.
+/// Registers all configuration and namespace routes.
 pub fn routes(table: &mut Table, centre: &Arc<Centre>) {
     let mut of_configs: Routes<'_, Centre> = table.of(centre, Thing::Configs);
     v1::routes(&mut of_configs);
@@ -102,7 +104,7 @@ pub fn routes(table: &mut Table, centre: &Arc<Centre>) {
     explain::routes(&mut of_configs);
     let mut of_namespaces = table.of(centre, Thing::Namespaces);
     namespaces::routes(&mut of_namespaces);
-    // Whoever may write configurations is not to say how many he may have.
+    // Write permission on configurations must not allow raising their quota.
     capacity::routes(&mut of_namespaces);
 }
 
@@ -135,7 +137,7 @@ impl From<PublishError> for ApiError {
     }
 }
 
-/// What Nacos calls it.
+/// Returns the Nacos error code for an exceeded quota.
 pub(crate) const fn code_of(over: &Over) -> Code {
     match over {
         Over::Many { scope: Scope::Cluster, .. } => codes::OVER_CLUSTER_QUOTA,

@@ -1,5 +1,7 @@
-//! Namespaces, in all generations. One may be used without being declared; it is listed then, too. Source: Nacos
-//! `NamespaceController`, `NamespaceOperationService`.
+//! Namespace routes of all API versions. A namespace can be used without being declared, and is then listed
+//! too.
+//!
+//! Source: Nacos `NamespaceController`, `NamespaceOperationService`.
 
 use super::Call;
 use super::{Centre, ask};
@@ -21,7 +23,7 @@ const V1: Family = Family::new(Version::V1, Dialect::Text).behind(Gate::Console,
 const V2: Family = Family { version: Version::V2, dialect: Dialect::Envelope, ..V1 };
 const V3: Family = Family { version: Version::V3, gate: Gate::Open, ..V2 };
 
-/// Configurations that a namespace may have. Only shown. Source: Nacos `NamespaceOperationService`.
+/// Reported quota of a namespace; not enforced. Source: Nacos `NamespaceOperationService`.
 const QUOTA: u32 = 200;
 
 pub(crate) fn routes(table: &mut Routes<'_, Centre>) {
@@ -48,7 +50,6 @@ pub(crate) fn routes(table: &mut Routes<'_, Centre>) {
     table.read(V3, GET, "/v3/console/core/namespace/exist", Run::Now(|call| reply::data(&exists(call))));
 }
 
-/// A namespace as clients read it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Shown {
@@ -61,7 +62,8 @@ struct Shown {
     kind: u8,
 }
 
-/// The default one, whose id v1 and v2 write as nothing, then those that were declared, then those that are only used.
+/// Lists the default namespace (with an empty id in v1 and v2), followed by the declared and the implicitly
+/// used ones.
 fn all(call: &Call<'_>) -> Vec<Shown> {
     let (id, custom) = if call.version == Version::V3 { (PUBLIC, 1) } else { ("", 2) };
     let counts = call.app.configs.index().counts();
@@ -95,7 +97,7 @@ fn authorize(call: &Call<'_>, id: &str) -> Result<(), ApiError> {
     call.allow(Place::own(Thing::Namespaces, canonical_namespace(id)))
 }
 
-/// Whether it was declared, or there is anything in it.
+/// Returns whether the namespace is declared or contains anything.
 pub(super) fn is_used(call: &Call<'_>, id: &str) -> bool {
     id == PUBLIC
         || call.app.configs.namespaces().iter().any(|(known, _)| known == id)
@@ -121,7 +123,7 @@ fn get(call: &Call<'_>) -> Outcome {
     reply::data(&find(call)?)
 }
 
-/// What is said of a namespace.
+/// Parses and validates the name and description of a namespace.
 fn said(call: &Call<'_>) -> Result<Namespace, ApiError> {
     ask::guards(call)?.refuse_rest("a change of a namespace")?;
     let missing =
@@ -143,7 +145,7 @@ fn within(text: &str, most: usize, name: &str) -> Result<(), ApiError> {
     Err(ApiError::refused(codes::ILLEGAL_NAMESPACE, format!("too long {name}, over {most}")))
 }
 
-/// The id of a new one; one that is drawn when none is given.
+/// Returns the id for a new namespace, generating one if none is given.
 fn new_id(call: &Call<'_>) -> Result<String, ApiError> {
     let id = id(call);
     if id.is_empty() {
@@ -159,7 +161,7 @@ fn new_id(call: &Call<'_>) -> Result<String, ApiError> {
     Ok(id.to_owned())
 }
 
-/// A random UUID, as Nacos draws them.
+/// Generates a random UUID, as Nacos does.
 fn uuid() -> String {
     let mut bytes: [u8; 16] = rand::random();
     bytes[6] = bytes[6] & 0x0F | 0x40;
@@ -189,7 +191,8 @@ async fn update(call: &Call<'_>) -> Outcome {
     reply::data(&true)
 }
 
-/// Only the declaration goes. What is in there would stay behind, listed under a bare id: that has to be meant.
+/// Deletes only the declaration. Any contents would remain, listed under the bare id, so that requires
+/// `force=true`.
 async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     ask::guards(call)?.refuse_rest("the deletion of a namespace")?;
     let id = id(call);
@@ -225,7 +228,8 @@ fn v1_get(call: &Call<'_>) -> Outcome {
 /// The header that explains a v1 answer of `false`.
 const REASON: HeaderName = HeaderName::from_static("muster-reason");
 
-/// v1 answers a refused request with `false`, so the reason goes into a header. A failure of the node remains an error.
+/// Returns `false` for a rejected request, as v1 does, with the reason in a header. Server errors remain
+/// errors.
 fn v1_done(done: Result<(), ApiError>) -> Outcome {
     match done {
         Ok(()) => reply::json(&true),

@@ -1,4 +1,4 @@
-//! Lists of configurations: what is searched for, and which page of it.
+//! Search and pagination of configurations.
 
 use super::Call;
 use super::ask::{fresh, group_name, missing, namespace};
@@ -15,9 +15,10 @@ use muster_protocols::http::{self as forms, Page, codes};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Configurations on one page. Nacos has no bound, and who asks for a long page does not look for a second one: so none is cut.
+/// Maximum number of configurations per page. A larger page is rejected rather than truncated: Nacos has no
+/// limit, so callers do not fetch a second page.
 const MOST_LISTED: usize = 100_000;
-/// Bytes of all texts of a page, where a list has them.
+/// Maximum total size of the contents in a page.
 const MOST_TEXTS: u64 = 64 << 20;
 
 /// Maximum length of a search parameter, in bytes.
@@ -41,12 +42,12 @@ pub(super) fn term<'c>(call: &'c Call<'_>, names: &[&str]) -> Result<&'c str, Ap
     Ok(text)
 }
 
-/// How the client searches.
+/// Parses the search parameters.
 fn asked(call: &Call<'_>, default: &str) -> Result<Search, ApiError> {
     let exact = match call.params.or("search", default) {
         "accurate" => true,
         "blur" => false,
-        other => return Err(ApiError::illegal(format!("search is 'accurate' or 'blur', not '{other}'"))),
+        other => return Err(ApiError::illegal(format!("search must be 'accurate' or 'blur', not '{other}'"))),
     };
     let pattern = |name: &str| term(call, &[name]).map(if exact { Pattern::exact } else { Pattern::wild });
     let kinds = listed(term(call, if call.version == Version::V3 { &["type"] } else { &["types"] })?);
@@ -94,12 +95,12 @@ pub(super) fn content_bytes(configs: &[(ConfigKey, Arc<Config>)]) -> u64 {
 
 /// Takes a slot for reading many contents, to be held meanwhile.
 pub(super) fn look_into_texts(call: &Call<'_>) -> Result<Slot, ApiError> {
-    let text = "too many look into texts at once: server limit match. Try again in a moment.";
+    let text = "too many concurrent content scans: server limit match. Try again in a moment.";
     let busy = || ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::SERVER_ERROR, text);
     call.app.text_searches.try_acquire(call).ok_or_else(busy)
 }
 
-/// Searches in the way that the client says, or else in the `default` one; also in the texts when it says what is to be in there.
+/// Searches in the requested mode, or else in `default`. Also searches the contents if requested.
 pub(super) async fn list(
     call: &Call<'_>,
     default: &str,
@@ -114,13 +115,13 @@ pub(super) async fn list(
     gather(call, (&search, detail), Some(page), texts).await
 }
 
-/// All configurations of a namespace, without their texts.
+/// Lists all configurations of a namespace, without contents.
 pub(super) async fn all(call: &Call<'_>) -> Result<Listed, ApiError> {
     let search = Search { namespace: namespace(call)?.to_owned(), ..Search::default() };
     gather(call, (&search, None), None, false).await
 }
 
-/// What `search` finds and has `detail` in its text: a page of it, or all.
+/// Returns one page, or all, of the matches of `search` whose content contains `detail`.
 async fn gather(
     call: &Call<'_>,
     (search, detail): (&Search, Option<&str>),
@@ -152,7 +153,7 @@ async fn gather(
             let items = on_page.into_iter().map(|(key, config)| (key, config, None)).collect();
             break Listed { total, page, items, turn };
         }
-        // Whoever waits holds nothing, and searches again.
+        // Release the results while waiting, and search again afterwards.
         drop(on_page);
         turn = Some(turns.acquire(call).await?);
     };
@@ -164,19 +165,19 @@ async fn gather(
     Ok(listed)
 }
 
-/// Whether a page may have so many configurations, with so many bytes of texts.
+/// Rejects a page with too many configurations or too much content.
 fn fits(count: usize, bytes: u64) -> Result<(), ApiError> {
     let too_much = match () {
         () if count > MOST_LISTED => {
-            format!("this page has {count} configurations, and may have {MOST_LISTED}")
+            format!("this page has {count} configurations, but the limit is {MOST_LISTED}")
         }
-        () if bytes > MOST_TEXTS => format!("the texts of this page have {bytes} bytes together"),
+        () if bytes > MOST_TEXTS => format!("the contents of this page total {bytes} bytes"),
         () => return Ok(()),
     };
-    Err(ApiError::illegal(format!("{too_much}: ask for fewer at a time (pageSize)")))
+    Err(ApiError::illegal(format!("{too_much}: use a smaller pageSize")))
 }
 
-/// Both numbers have to be there and above 0.
+/// Parses `pageNo` and `pageSize`, which must be present and positive.
 pub(super) fn required_page(call: &Call<'_>) -> Result<Page, ApiError> {
     let number = |name: &'static str| call.params.number::<usize>(name)?.ok_or_else(|| missing(call, name));
     let page = Page { number: number("pageNo")?, size: number("pageSize")? };
@@ -186,7 +187,7 @@ pub(super) fn required_page(call: &Call<'_>) -> Result<Page, ApiError> {
     Ok(page)
 }
 
-/// Either may be left out.
+/// Parses the optional `pageNo` and `pageSize`.
 pub(super) fn page(call: &Call<'_>) -> Result<Page, ApiError> {
     forms::page(call, 1, 100)
 }

@@ -5,11 +5,11 @@ use muster_core::config::{Config, ConfigKey};
 use muster_protocols::http::Page;
 use std::sync::Arc;
 
-/// A page of what is searched for, with the texts where those are wanted.
+/// A page of search results, with contents if requested.
 pub(super) struct Listed {
     pub(super) total: usize,
     pub(super) page: Page,
     pub(super) items: Vec<(ConfigKey, Arc<Config>, Option<Arc<str>>)>,
-    /// of a long one, until it is sent
+    /// Held by a large list until it is sent.
     pub(super) turn: Option<Slot>,
 }

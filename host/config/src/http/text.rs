@@ -1,4 +1,4 @@
-//! A text in a reply: within JSON, or by itself with what clients want to know of it in headers.
+//! Content in responses: embedded in JSON, or raw with metadata in headers.
 
 use crate::Found;
 use ::http::HeaderMap;
@@ -18,10 +18,10 @@ const IS_BETA: HeaderName = HeaderName::from_static("isbeta");
 const TAG: HeaderName = HeaderName::from_static("tag");
 pub(super) const VIPSERVER_TAG: HeaderName = HeaderName::from_static("vipserver-tag");
 
-/// The answer to whoever asks for what is not there (C-026).
+/// Response text for a missing configuration (C-026).
 pub(super) const MISSING: &str = "config data not exist";
 
-/// What a browser is told (C-028). Source: Nacos `FileTypeEnum`.
+/// Returns the `Content-Type` for a configuration type (C-028). Source: Nacos `FileTypeEnum`.
 fn media_type(kind: Kind) -> HeaderValue {
     match kind {
         Kind::Json => const { HeaderValue::from_static("application/json;charset=UTF-8") },
@@ -33,7 +33,7 @@ fn media_type(kind: Kind) -> HeaderValue {
     }
 }
 
-/// The JSON of what `view` makes of the text, which it has in `field`.
+/// Responds with the JSON of `view`, which holds the content in `field`.
 pub(super) fn within<'a, T: Serialize>(
     found: &'a Found,
     field: &str,
@@ -45,30 +45,30 @@ pub(super) fn within<'a, T: Serialize>(
     }
 }
 
-/// The text, byte for byte.
+/// Responds with the content, byte for byte.
 pub(super) fn bare(found: &Found) -> Reply {
     let mut reply = Reply::new(Body::of(found.text.bytes()));
     let headers = reply.headers_mut();
-    // as many as there are, in one allocation
+    // Enough for all headers in one allocation.
     headers.reserve(12);
     let kind = found.version().map(|version| version.kind).unwrap_or_default();
     headers.insert(CONTENT_TYPE, media_type(kind));
     if matches!(kind, Kind::Html | Kind::Xml) {
-        // A browser would run the scripts of whoever published it, as a page of this node.
+        // Otherwise a browser would run published scripts with this node's origin.
         headers.insert(CONTENT_SECURITY_POLICY, const { HeaderValue::from_static("sandbox") });
     }
     describe(headers, found);
     reply
 }
 
-/// Nothing that is to be kept by whoever passes it on.
+/// Adds headers that forbid caching.
 pub(super) fn not_kept(headers: &mut HeaderMap) {
     headers.insert(PRAGMA, const { HeaderValue::from_static("no-cache") });
     headers.insert(CACHE_CONTROL, const { HeaderValue::from_static("no-cache,no-store") });
     headers.insert(EXPIRES, const { HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT") });
 }
 
-/// Says of a text what it is (C-027, C-030).
+/// Adds the type, MD5 and other metadata of the version as headers (C-027, C-030).
 pub(super) fn describe(headers: &mut HeaderMap, found: &Found) {
     let Some(version) = found.version() else { return };
     let (md5, modified) = found.headers(version);
@@ -77,7 +77,7 @@ pub(super) fn describe(headers: &mut HeaderMap, found: &Found) {
     headers.insert(MD5, md5);
     headers.insert(LAST_MODIFIED, modified);
     let mut text = |name, text: &str| {
-        // What no header can hold is left out: clients that encrypt send Base64.
+        // Skip invalid header values. Clients that encrypt send Base64.
         if let Ok(value) = HeaderValue::from_str(text) {
             headers.insert(name, value);
         }

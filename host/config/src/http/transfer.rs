@@ -51,7 +51,7 @@ fn slot_for<'k>(
     is_large.then(|| search::look_into_texts(call)).transpose()
 }
 
-/// What became of what was sent. Source: Nacos `ConfigController`, whose lists are only there when they hold something.
+/// Result of an import or clone. Source: Nacos `ConfigController`, which omits empty lists.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Report<'a> {
@@ -129,7 +129,7 @@ fn told(
 
 /// Why nothing was written.
 enum Refusal {
-    /// with HTTP status 200: clients read the code
+    /// Sent with HTTP status 200, because clients read the code.
     Told(Code, String),
     Error(ApiError),
 }
@@ -151,7 +151,7 @@ fn answered(outcome: Result<Reply, Refusal>) -> Outcome {
     }
 }
 
-/// Where it is to go, and what becomes of what is there.
+/// Target namespace and options of an import.
 struct Target<'c> {
     namespace: &'c str,
     policy: Policy,
@@ -193,7 +193,7 @@ async fn take_in(call: &Call<'_>, to: &Target<'_>, items: Vec<Item>) -> Result<T
             Err(Refusal::Told(codes::DATA_VALIDATION_FAILED, error.to_string()))
         }
         Err(TakeError::Publish { name, published, total, error }) => {
-            tracing::warn!(%error, name, published, total, "import stopped before its end");
+            tracing::warn!(%error, name, published, total, "import stopped before completion");
             let cause = ApiError::from(*error);
             let text = format!(
                 "the import stopped at {name} after publishing {published} of {total}: {}",
@@ -204,7 +204,7 @@ async fn take_in(call: &Call<'_>, to: &Target<'_>, items: Vec<Item>) -> Result<T
     }
 }
 
-/// Takes in an archive.
+/// Imports an archive.
 pub(super) async fn import(call: &Call<'_>) -> Outcome {
     answered(taken_from_archive(call).await)
 }
@@ -241,7 +241,7 @@ async fn taken_from_archive(call: &Call<'_>) -> Result<Reply, Refusal> {
     Ok(told(call, &to, IMPORTED, &taken, &found.unrecognised, &found.ignored)?)
 }
 
-/// A configuration to clone, and its new name where it gets one.
+/// A configuration to clone, with an optional new name.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[derive(Default)]
@@ -254,7 +254,7 @@ struct Chosen {
     group: String,
 }
 
-/// Publishes what there is in another namespace, or under another name. Tags go along (E019).
+/// Copies configurations, including their tags, to another namespace or name (E019).
 pub(super) async fn clone(call: &Call<'_>) -> Outcome {
     answered(cloned(call).await)
 }
@@ -269,7 +269,7 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
     }
     let chosen: Vec<Chosen> = serde_json::from_slice(call.body).map_err(|error| {
         ApiError::illegal(format!(
-            "the body is a JSON list of {{\"cfgId\":…,\"dataId\":…,\"group\":…}}: {error}"
+            "the body must be a JSON list of {{\"cfgId\":…,\"dataId\":…,\"group\":…}}: {error}"
         ))
     })?;
     if chosen.is_empty() {
@@ -290,7 +290,7 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
             Some(_) | None => None,
         };
         let Some(mut item) = item else {
-            unrecognised.push(format!("{cfg_id} (there is no configuration of this id)"));
+            unrecognised.push(format!("{cfg_id} (no configuration has this id)"));
             continue;
         };
         bytes += item.text.len() as u64;
@@ -312,7 +312,7 @@ async fn cloned(call: &Call<'_>) -> Result<Reply, Refusal> {
     Ok(told(call, &to, CLONED, &taken, &unrecognised, &[])?)
 }
 
-/// Those with the ids that are listed, or all that the other parameters name.
+/// Returns the configurations selected by `ids`, or else by the other parameters.
 async fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     if let Some(ids) = call.params.get("ids") {
         let ids = ask::ids(ids)?;
@@ -331,19 +331,19 @@ async fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     Ok(search::found(call, &search, search::ALL).await?.1.into_iter().map(|(key, _)| key).collect())
 }
 
-/// Sends an archive while it is made.
+/// Streams an archive of the selected configurations.
 pub(super) async fn export(call: &Call<'_>, style: Style) -> Outcome {
     let keys = selected(call).await?;
     let turn = slot_for(call, keys.iter())?;
     let (mut source, stream) = stream();
     let configs = call.app.configs.clone();
     let count = keys.len();
-    // It ends with the connection, and when the store is closed.
+    // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _turn = turn;
         match configs.write_out(keys, style, &mut source).and_then(|()| source.finish()) {
-            Ok(()) => tracing::info!(count, "configurations were exported"),
-            Err(error) => tracing::warn!(%error, "an export was not finished"),
+            Ok(()) => tracing::info!(count, "exported configurations"),
+            Err(error) => tracing::warn!(%error, "failed to complete an export"),
         }
     });
     let name = format!("nacos_config_export_{}.zip", super::history::stamp(call.app.configs.clock.date()));

@@ -1,4 +1,4 @@
-//! `/v1/cs`. One path answers many questions, told apart by a parameter.
+//! `/v1/cs`. One path serves many operations, selected by parameter.
 
 use super::Call;
 use super::Centre;
@@ -16,10 +16,10 @@ use muster_protocols::{later, soon};
 use serde::Serialize;
 use serde_json::json;
 
-/// What SDKs call.
+/// Routes for SDKs.
 const CLIENT: Family =
     Family::new(Version::V1, Dialect::Text).behind(Gate::Client, "/v3/client/cs/config").in_any_charset();
-/// What operators call.
+/// Routes for operators.
 const ADMIN: Family = CLIENT.behind(Gate::Admin, "/v3/admin/cs");
 
 pub(super) fn routes(table: &mut Routes<'_, Centre>) {
@@ -37,7 +37,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     table.read(ADMIN, GET, "/v1/cs/health", Run::Now(health));
 }
 
-/// As a word, also where it is bad. Source: Nacos `HealthController`.
+/// Reports health as text, with status 200 even when down. Source: Nacos `HealthController`.
 fn health(call: &Call<'_>) -> Outcome {
     let word = call.app.status.unready().map_or_else(|| "UP".into(), |why| format!("DOWN:{why}"));
     Ok(reply::text(StatusCode::OK, word))
@@ -75,7 +75,7 @@ async fn get(call: &Call<'_>) -> Outcome {
     Ok(text_of(ask::read(call).await?))
 }
 
-/// A text that is in memory, when that is what is asked for.
+/// Serves a plain read from the cache, if possible.
 fn get_at_once(call: &Call<'_>) -> Option<Outcome> {
     let asks_for_more = |name: &&str| call.params.get(name).is_some();
     if ["export", "exportV2", "show", "search", "beta"].iter().any(asks_for_more) {
@@ -108,7 +108,7 @@ async fn catalog(call: &Call<'_>) -> Outcome {
     reply::rest(&formal)
 }
 
-/// v1's envelope with a text of its own.
+/// The v1 envelope with a custom message.
 #[derive(Serialize)]
 struct Told<'a, T> {
     code: u16,

@@ -1,4 +1,4 @@
-//! `/v2/cs`: as v1, in an envelope.
+//! `/v2/cs`: the v1 operations, with responses in an envelope.
 
 use super::Call;
 use super::Centre;
@@ -43,18 +43,18 @@ fn text_of(found: Option<Found>) -> Outcome {
     Ok(reply)
 }
 
-/// v2 and v3 say the same.
+/// Shared with v3.
 pub(super) async fn publish(call: &Call<'_>) -> Outcome {
     ask::publish(call, reply::data(&true)?).await
 }
 
-/// v2 and v3 say the same.
+/// Shared with v3.
 pub(super) async fn delete(call: &Call<'_>) -> Outcome {
     ask::remove(call).await?;
     reply::data(&true)
 }
 
-/// Bare, as in Nacos (C-101).
+/// Responds without an envelope, as Nacos does (C-101).
 async fn search(call: &Call<'_>) -> Outcome {
     let listed = search::list(call, "blur", search::page(call)?, true).await?;
     listed.reply(Form::Page)

@@ -1,4 +1,4 @@
-//! `/v3/client/cs`, `/v3/admin/cs` and the same for the console.
+//! `/v3/client/cs`, `/v3/admin/cs` and `/v3/console/cs`.
 
 use super::Call;
 use super::Centre;
@@ -52,7 +52,7 @@ pub(super) fn routes(table: &mut Routes<'_, Centre>) {
     }
 }
 
-/// As gRPC answers a query. Source: Nacos `ConfigQueryResponse`.
+/// Mirrors the gRPC query response. Source: Nacos `ConfigQueryResponse`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Queried<'a> {

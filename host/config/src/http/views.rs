@@ -1,11 +1,11 @@
-//! Configurations as JSON, as each generation writes them. Source: Nacos `ConfigAllInfo`, `ConfigDetailInfo`, …
+//! JSON views of configurations for each API version. Source: Nacos `ConfigAllInfo`, `ConfigDetailInfo`, …
 
 use super::search_result::Listed;
 use muster_core::config::{Config, ConfigKey, GrayRule, Version};
 use muster_core::ids::PUBLIC;
 use serde::Serialize;
 
-/// The namespace as v1 and v2 write it: nothing for the default one.
+/// Returns the namespace as in v1 and v2, where the default one is empty.
 pub(super) fn tenant(key: &ConfigKey) -> &str {
     if key.namespace() == PUBLIC { "" } else { key.namespace() }
 }
@@ -31,7 +31,7 @@ impl<T> Page<T> {
     }
 }
 
-/// One of a list of v1 and v2; ids are text, since JavaScript loses their digits (C-021).
+/// A list item in v1 and v2. Ids are strings, because JavaScript would lose precision (C-021).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Item<'a> {
@@ -62,7 +62,7 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// A page of a search.
+    /// Converts a page of search results.
     pub(super) fn page(listed: &'a Listed) -> Page<Self> {
         let items = listed.items.iter().filter_map(|(key, config, text)| {
             Some(Self::new(key, config.id, config.formal.as_ref()?, text.as_deref().unwrap_or_default()))
@@ -71,7 +71,7 @@ impl<'a> Item<'a> {
     }
 }
 
-/// A configuration that has a past, as v1 and v2 list them.
+/// An item of `history/configs` in v1 and v2.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Known<'a> {
@@ -89,7 +89,7 @@ pub(super) struct Known<'a> {
 }
 
 impl<'a> Known<'a> {
-    /// All of a list.
+    /// Converts all items of a list.
     pub(super) fn all(listed: &'a Listed) -> Vec<Self> {
         let known = listed.items.iter().filter_map(|(key, config, _)| {
             let formal = config.formal.as_ref()?;
@@ -110,7 +110,7 @@ impl<'a> Known<'a> {
     }
 }
 
-/// A version for listed addresses, as v1 shows it.
+/// A beta release in v1.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Beta<'a> {
@@ -130,7 +130,7 @@ impl<'a> Beta<'a> {
     }
 }
 
-/// What people wrote beside a text.
+/// Descriptive metadata of a configuration.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Advance<'a> {
@@ -170,7 +170,7 @@ impl<'a> Advance<'a> {
     }
 }
 
-/// Everything, as v1 shows it (C-036).
+/// All fields of a configuration in v1 (C-036).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct All<'a> {
@@ -207,7 +207,7 @@ impl<'a> All<'a> {
     }
 }
 
-/// One of a list of v3.
+/// A list item in v3.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Basic<'a> {
@@ -238,7 +238,7 @@ impl<'a> Basic<'a> {
         }
     }
 
-    /// All of a list.
+    /// Converts all items of a list.
     pub(super) fn all(listed: &'a Listed) -> Vec<Self> {
         let items = listed.items.iter().filter_map(|(key, config, _)| {
             Some(Self::new(key, config.id, config.created.0, config.formal.as_ref()?))
@@ -246,13 +246,13 @@ impl<'a> Basic<'a> {
         items.collect()
     }
 
-    /// A page of a search.
+    /// Converts a page of search results.
     pub(super) fn page(listed: &'a Listed) -> Page<Self> {
         Page::new(listed.total, listed.page, Self::all(listed))
     }
 }
 
-/// Everything, as v3 shows it.
+/// All fields of a configuration in v3.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Detail<'a> {

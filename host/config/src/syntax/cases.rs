@@ -56,7 +56,7 @@ pub(super) const READABLE: &[(&str, &str)] = &[
     ("xml", "<?xml version='1.1'?><a>&#1;</a>"),
 ];
 
-/// The type, content that Java does not read, the line of the mistake, and words of its message.
+/// The type, content that Java rejects, the line of the error, and a fragment of its message.
 pub(super) const UNREADABLE: &[(&str, &str, usize, &str)] = &[
     ("yaml", "web:\n  port:\t80\n", 2, "tab"),
     ("yaml", "web:\n  port: 80\n\t\nname: a\n", 3, "tab"),

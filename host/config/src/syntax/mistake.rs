@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::fmt;
 
-/// Where content cannot be parsed, and why.
+/// A syntax error and its position in the content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {
     /// The line, counted from 1.
     pub line: usize,
     /// The column in characters, counted from 1.
     pub column: usize,
-    /// What is wrong.
+    /// Description of the error.
     pub what: String,
 }
 
@@ -20,7 +20,7 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// A mistake at a byte offset. The message never quotes the content, which may hold secrets.
+/// A syntax error at a byte offset. The message never quotes the content, which may hold secrets.
 #[derive(Debug)]
 pub(super) struct SyntaxError {
     offset: usize,

@@ -30,14 +30,14 @@ pub(super) fn check(text: &str) -> Parsed {
     fail(offset, error.message().to_owned())
 }
 
-/// What a text begins with, and its bytes.
+/// The next segment of the input, with its length in bytes.
 enum Start {
     Placeholder(usize),
     Plain(usize),
 }
 
-/// The text with digits in place of placeholders, so that all else stays where it is. Each gets another number, since two keys
-/// may not be the same. Time is that of the length of the text.
+/// Replaces placeholders with digits, preserving all positions. Each gets a distinct number, because keys
+/// must be unique. Takes linear time.
 fn filled(text: &str) -> Cow<'_, str> {
     if !text.contains("${") && !text.contains('@') {
         return Cow::Borrowed(text);
@@ -49,7 +49,7 @@ fn filled(text: &str) -> Cow<'_, str> {
                 count += 1;
                 let digits = successors(Some(count), |left| Some(left / 10));
                 let digits = digits.filter_map(|left| char::from_digit(left % 10, 10));
-                // No number begins with 0.
+                // TOML forbids leading zeros.
                 filled.extend(once('1').chain(digits).take(rest[..length].chars().count()));
                 length
             }
@@ -63,7 +63,7 @@ fn filled(text: &str) -> Cow<'_, str> {
     Cow::Owned(filled)
 }
 
-/// Of a text that is not empty.
+/// Returns the first segment of `text`, which must not be empty.
 fn start(text: &str) -> Start {
     if let Some(rest) = text.strip_prefix('@') {
         let name =
@@ -81,7 +81,7 @@ fn start(text: &str) -> Start {
             b'{' => depth += 1,
             b'}' if depth == 1 => return Start::Placeholder(at + 1),
             b'}' => depth -= 1,
-            // With all of its line, which is not to be looked through again.
+            // Skip the rest of the line, so that it is not scanned again.
             b'\n' | b'\r' => return Start::Plain(at),
             _ => {}
         }
@@ -100,7 +100,7 @@ mod tests {
         assert_eq!(filled("${open\n${a}@@"), "${open\n1100@@");
     }
 
-    /// If each were looked at up to the end of its line, this would take hours.
+    /// Scanning to the end of the line for each piece would take hours.
     #[test]
     fn a_long_line_is_looked_through_once() {
         for piece in ["a@b.c ", "${a}", "${", "$"] {

@@ -197,7 +197,7 @@ impl<'a> Parser<'a> {
         };
         match u32::from_str_radix(name, radix).ok().and_then(char::from_u32) {
             Some(c) if is_allowed(c) || (self.is_xml_1_1 && c != '\0') => Ok(()),
-            _ => fail(start, "this is no character that XML allows"),
+            _ => fail(start, "XML does not allow the referenced character"),
         }
     }
 
@@ -207,7 +207,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Returns whether there was one.
+    /// Skips a comment or processing instruction, and returns whether there was one.
     fn comment_or_instruction(&mut self) -> Parsed<bool> {
         let start = self.at;
         if self.eat("<!--") {
@@ -256,7 +256,7 @@ impl<'a> Parser<'a> {
         &rest[..length]
     }
 
-    /// Returns whether there were any.
+    /// Skips white space, and returns whether there was any.
     fn skip_spaces(&mut self) -> bool {
         let is_xml_1_1 = self.is_xml_1_1;
         let is_space =

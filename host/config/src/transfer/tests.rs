@@ -77,7 +77,7 @@ async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
     let by = Author::default();
     for (items, problem) in [
         (vec![item("a", "x"), item("b", "x"), item("c", "x")], "3 more do not fit"),
-        (vec![item("a", "x"), item("b", "long")], "may have 3 bytes"),
+        (vec![item("a", "x"), item("b", "long")], "exceeds the quota of 3 bytes"),
         (vec![item("a", "x"), item("a", "y")], "G/a: it is listed twice"),
     ] {
         for dry in [true, false] {

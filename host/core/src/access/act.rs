@@ -1,79 +1,82 @@
-//! What can be done to users, roles and keys.
+//! Commands that change users, roles and API keys.
 
 use super::{Hidden, MachineKey, Permission, Policy, User};
 use serde::{Deserialize, Serialize};
 
-/// Something that is done to users, roles and keys, with everything decided.
+/// A deterministic change to users, roles or API keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Act {
-    /// What a group needs before anybody can log in; what is there already stays.
+    /// Creates the rows required for login. Existing rows are kept.
     Begin {
-        /// what tokens are signed with
+        /// Token signing key.
         tokens: Hidden,
-        /// what is asked of those who administer it
+        /// Authentication policy for administration.
         policy: Policy,
     },
-    /// A new user; [`Reply::Exists`](crate::persist::Reply) where there is one of that name. With the role of an
-    /// administrator it is the first one, and [`Reply::Forbidden`](crate::persist::Reply) where there is one already.
+    /// Creates a user. Replies [`Reply::Exists`](crate::persist::Reply) if the name is taken. An
+    /// administrator can only be created this way if there is none yet; otherwise
+    /// [`Reply::Forbidden`](crate::persist::Reply).
     CreateUser {
-        /// his name
+        /// User name.
         name: String,
-        /// the rest
+        /// User record.
         user: User,
     },
-    /// Another password, and no token of the former one any more.
+    /// Changes a password and invalidates the user's tokens.
     SetPassword {
-        /// whose
+        /// User name.
         name: String,
-        /// bcrypt
+        /// bcrypt hash.
         password: Hidden,
-        /// drawn
+        /// New random token epoch.
         epoch: u64,
     },
     /// Removes a user; [`Reply::Forbidden`](crate::persist::Reply) for an administrator.
     DeleteUser {
-        /// his name
+        /// User name.
         name: String,
     },
-    /// Gives a user a role, which begins with that where nobody had it.
+    /// Assigns a role to a user, creating the role if needed.
     Bind {
-        /// the role
+        /// The role.
         role: String,
-        /// who gets it
+        /// User name.
         user: String,
     },
-    /// Takes a role from a user, or from all. [`Reply::Forbidden`](crate::persist::Reply) where that leaves no administrator.
+    /// Removes a role from one or all users. Replies [`Reply::Forbidden`](crate::persist::Reply) if no
+    /// administrator would remain.
     Unbind {
-        /// the role
+        /// The role.
         role: String,
-        /// none for all who have it
+        /// User name, or `None` for all users.
         user: Option<String>,
     },
-    /// Lets a role do something; [`Reply::Missing`](crate::persist::Reply) where nobody has it.
+    /// Grants a permission to a role. Replies [`Reply::Missing`](crate::persist::Reply) if the role has no
+    /// users.
     Allow {
-        /// the role
+        /// The role.
         role: String,
-        /// what
+        /// Permission to grant.
         permission: Permission,
     },
-    /// Takes that back.
+    /// Revokes a permission from a role.
     Deny {
-        /// the role
+        /// The role.
         role: String,
-        /// what
+        /// Permission to revoke.
         permission: Permission,
     },
-    /// A key of a machine; [`Reply::Exists`](crate::persist::Reply) where there is one of that name.
+    /// Creates an API key. Replies [`Reply::Exists`](crate::persist::Reply) if the name is taken.
     CreateKey {
-        /// its name
+        /// Key name.
         name: String,
-        /// the rest
+        /// Key record.
         key: MachineKey,
     },
     /// Removes a key.
     DeleteKey {
-        /// its name
+        /// Key name.
         name: String,
     },
 }

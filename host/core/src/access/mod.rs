@@ -1,5 +1,5 @@
-//! Who may do what. Every route and every gRPC request says where it is declared what it needs a right for, so that none can be
-//! added that nobody thought of; and a handler asks about the very service or configuration that it is about to read or write.
+//! Authorization. Every route and gRPC request must declare the access it requires, so none can be added
+//! unprotected by accident. Handlers then check the specific service or configuration.
 
 mod act;
 mod lockout;
@@ -20,31 +20,31 @@ pub use who::{Account, Anybody, Grant, Who};
 
 use std::fmt;
 
-/// What is read or written.
+/// Kind of resource that is read or written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Thing {
-    /// services and their instances
+    /// Services and their instances.
     Services,
-    /// configurations
+    /// Configurations.
     Configs,
-    /// namespaces
+    /// Namespaces.
     Namespaces,
-    /// plugins: their versions, grants and bindings
+    /// Plugins: their versions, grants and bindings.
     Plugins,
-    /// members of the cluster and the Raft group
+    /// Members of the cluster and the Raft group.
     Members,
-    /// users, roles and permissions
+    /// Users, roles and permissions.
     Users,
-    /// the node itself: switches, numbers
+    /// The node itself: switches and metrics.
     Node,
-    /// everything durable, as a whole
+    /// All durable data as a whole.
     Backups,
-    /// the record of who changed what
+    /// The audit log.
     Audit,
 }
 
 impl Thing {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Self; 9] = [
         Self::Services,
         Self::Configs,
@@ -57,7 +57,7 @@ impl Thing {
         Self::Audit,
     ];
 
-    /// As it is written in settings and commands.
+    /// Returns the name used in settings and commands.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Services => "services",
@@ -72,23 +72,23 @@ impl Thing {
         }
     }
 
-    /// Whether it belongs to namespaces, and is named as Nacos does.
+    /// Returns whether resources of this kind belong to a namespace and use Nacos's resource syntax.
     pub const fn is_in_namespaces(self) -> bool {
         matches!(self, Self::Services | Self::Configs)
     }
 }
 
-/// What is done with it.
+/// Type of access to a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Action {
-    /// nothing changes
+    /// Read-only access.
     Read,
-    /// something does
+    /// Modification.
     Write,
 }
 
 impl Action {
-    /// As it is written in settings and commands.
+    /// Returns the name used in settings and commands.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -97,14 +97,14 @@ impl Action {
     }
 }
 
-/// What whoever asks has to be allowed.
+/// The access that an operation requires of its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Right {
-    /// nothing: anybody may ask, such as whether the node is alive
+    /// No authentication, as for the liveness probe.
     Open,
-    /// nothing, but to be somebody
+    /// Any authenticated principal.
     SignedIn,
-    /// this
+    /// Permission for this action on this kind of resource.
     To(Action, Thing),
 }
 

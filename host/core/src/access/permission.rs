@@ -1,4 +1,4 @@
-//! What somebody may do where. Source: Nacos `PermissionInfo`, `AbstractCheckedRoleService`.
+//! Permissions and resource matching. Source: Nacos `PermissionInfo`, `AbstractCheckedRoleService`.
 
 use super::place::{CONFIG, NAMING, Place};
 use super::resource::Resource;
@@ -8,16 +8,16 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// What may be done.
+/// The actions that a permission allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Actions {
-    /// reading
+    /// Reading.
     #[serde(rename = "r")]
     Read,
-    /// writing
+    /// Writing.
     #[serde(rename = "w")]
     Write,
-    /// both
+    /// Both.
     #[serde(rename = "rw")]
     Both,
 }
@@ -27,7 +27,7 @@ impl Actions {
         matches!((self, action), (Self::Both, _) | (Self::Read, Action::Read) | (Self::Write, Action::Write))
     }
 
-    /// Nacos's letters for it.
+    /// Returns Nacos's notation: `r`, `w` or `rw`.
     pub const fn letters(self) -> &'static str {
         match self {
             Self::Read => "r",
@@ -37,21 +37,21 @@ impl Actions {
     }
 }
 
-/// What is wrong with a permission.
+/// Error for a malformed permission.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoPermission {
-    /// neither reading nor writing
-    #[error("action is r, w or rw, not '{0}'")]
+    /// Unknown action.
+    #[error("action must be r, w or rw, not '{0}'")]
     Action(String),
-    /// it names nothing that there are rights for
+    /// The pattern cannot match any resource.
     #[error(
-        "'{0}' names nothing that there are rights for: write NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME, in \
-         which * stands for anything, such as dev:*:*; or one of plugins/*, members/*, users/*, namespaces/*, node/*, backups/*, \
-         audit/*"
+        "invalid resource '{0}': use NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME with \
+         * as a wildcard, such as dev:*:*; or one of plugins/*, members/*, users/*, namespaces/*, \
+         node/*, backups/*, audit/*"
     )]
     Resource(String),
-    /// it is too long
-    #[error("a resource has at most 512 characters")]
+    /// The resource pattern is too long.
+    #[error("resource must be at most 512 characters")]
     TooLong,
 }
 
@@ -68,15 +68,15 @@ impl FromStr for Actions {
     }
 }
 
-/// Longest resource, characters. Source: Nacos, column `resource` of `permissions`.
+/// Source: Nacos, column `resource` of `permissions`.
 const LONGEST: usize = 512;
 
-/// The right to do something in some places.
+/// Allows actions on the resources that match a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Permission {
-    /// which places: `NAMESPACE:GROUP:config/NAME`, in which `*` stands for anything
+    /// Resource pattern, such as `NAMESPACE:GROUP:config/NAME`, with `*` as a wildcard.
     pub resource: String,
-    /// what may be done there
+    /// Allowed actions.
     pub action: Actions,
 }
 
@@ -87,10 +87,10 @@ impl fmt::Display for Permission {
 }
 
 impl Permission {
-    /// Reads one as Nacos's API and people write it.
+    /// Parses a permission in the syntax of the Nacos API.
     ///
     /// # Errors
-    /// [`NoPermission`]
+    /// Returns [`InvalidPermission`] if the resource or action is malformed.
     pub fn new(resource: &str, action: &str) -> Result<Self, NoPermission> {
         let resource = resource.trim();
         if resource.chars().count() > LONGEST {
@@ -112,14 +112,14 @@ impl Permission {
         Resource::parse(&self.resource).map(drop).ok_or_else(|| NoPermission::Resource(self.resource.clone()))
     }
 
-    /// What it is about, where that is in no namespace.
+    /// Returns the resource kind if this permission is for a global resource.
     fn own(&self) -> Option<Thing> {
         let (word, _) = self.resource.split_once('/').filter(|(word, _)| !word.contains([':', '*']))?;
         Thing::ALL.into_iter().find(|thing| !thing.is_in_namespaces() && thing.word() == word)
     }
 }
 
-/// Whether some service or configuration could be meant.
+/// Returns whether the pattern could match a service or configuration.
 fn is_of_namespaces(text: &str) -> bool {
     let kind = |part: &str| part == "*" || part.contains('*') || part == NAMING || part == CONFIG;
     match text.split_once('/') {
@@ -130,7 +130,7 @@ fn is_of_namespaces(text: &str) -> bool {
     }
 }
 
-/// A permission and whose it is, ready to be compared.
+/// A compiled permission with its holder.
 #[derive(Clone, Debug)]
 struct Rule {
     of: Arc<str>,
@@ -138,12 +138,12 @@ struct Rule {
     resource: Resource,
 }
 
-/// Everything that somebody may do.
+/// All permissions of a principal.
 #[derive(Clone, Debug, Default)]
 pub struct Rights(Vec<Rule>);
 
 impl Rights {
-    /// Those that `of` has.
+    /// Adds the permissions of `holder`.
     #[must_use]
     pub fn and<'p>(mut self, of: &str, permissions: impl IntoIterator<Item = &'p Permission>) -> Self {
         let of: Arc<str> = of.into();
@@ -165,12 +165,12 @@ impl Rights {
         self.0.iter().find(allows).map(|rule| (&*rule.of, &rule.permission))
     }
 
-    /// Whether there is a permission for it.
+    /// Returns whether any permission allows `action` on the resource.
     pub fn allow(&self, action: Action, place: &Place<'_>) -> bool {
         self.deciding(action, place).is_some()
     }
 
-    /// Whether there may be places where it is allowed.
+    /// Returns whether `action` could be allowed on some resource of this kind.
     pub fn concern(&self, action: Action, thing: Thing) -> bool {
         self.0.iter().any(|rule| rule.permission.action.has(action) && rule.resource.covers(thing))
     }

@@ -8,16 +8,16 @@ use std::fmt;
 pub(super) const NAMING: &str = "naming";
 pub(super) const CONFIG: &str = "config";
 
-/// What a request reads or writes.
+/// The resource that a request reads or writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place<'a> {
-    /// what it is
+    /// Kind of resource.
     pub thing: Thing,
-    /// blank of what is in no namespace
+    /// Empty for global resources.
     pub namespace: &'a str,
-    /// blank of what is in no group
+    /// Empty for global resources.
     pub group: &'a str,
-    /// its name; `*` for all of them
+    /// Resource name, or `*` for all.
     pub name: &'a str,
 }
 
@@ -34,7 +34,7 @@ impl<'a> From<&'a ConfigKey> for Place<'a> {
 }
 
 impl<'a> Place<'a> {
-    /// Something that is in no namespace.
+    /// Creates a reference to a resource outside any namespace.
     pub const fn own(thing: Thing, name: &'a str) -> Self {
         Self { thing, namespace: "", group: "", name }
     }
@@ -44,7 +44,7 @@ impl<'a> Place<'a> {
         Self { thing, namespace, group: "*", name: "*" }
     }
 
-    /// The place that a person names as permissions do; none for another text.
+    /// Parses a resource in permission syntax.
     pub fn parse(text: &'a str) -> Option<Self> {
         let of_word = |word: &str| Thing::ALL.into_iter().find(|thing| thing.word() == word);
         let Some((namespace, rest)) = text.split_once(':') else {

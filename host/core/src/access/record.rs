@@ -1,4 +1,4 @@
-//! What is kept of users, roles and keys.
+//! Stored records of users, roles and API keys.
 
 use super::Permission;
 use crate::time::Millis;
@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// The role that may do everything. Source: Nacos `AuthConstants.GLOBAL_ADMIN_ROLE`.
+/// The role with all permissions. Source: Nacos `AuthConstants.GLOBAL_ADMIN_ROLE`.
 pub const ADMINISTRATOR: &str = "ROLE_ADMIN";
 
-/// A text that is in no log.
+/// A string that is redacted in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Hidden(pub String);
@@ -20,85 +20,85 @@ impl fmt::Debug for Hidden {
     }
 }
 
-/// Which row.
+/// Key of an access control row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AccessKey {
-    /// what the cluster asks of those who administer it; one row
+    /// The authentication policy (singleton).
     Policy,
-    /// what tokens are signed with; one row, which is in no backup
+    /// The token signing key (singleton). Excluded from backups.
     Tokens,
-    /// a user, by name
+    /// A user, by name.
     User(String),
-    /// a role, by name
+    /// A role, by name.
     Role(String),
-    /// a key of a machine, by name
+    /// An API key, by name.
     Key(String),
 }
 
-/// What is in it.
+/// Value of an access control row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AccessRow {
-    /// in [`AccessKey::Policy`]
+    /// In [`AccessKey::Policy`].
     Policy(Policy),
-    /// in [`AccessKey::Tokens`]: 32 random bytes in Base64
+    /// In [`AccessKey::Tokens`]: 32 random bytes in Base64.
     Tokens(Hidden),
-    /// in [`AccessKey::User`]
+    /// In [`AccessKey::User`].
     User(User),
-    /// in [`AccessKey::Role`]
+    /// In [`AccessKey::Role`].
     Role(Role),
-    /// in [`AccessKey::Key`]
+    /// In [`AccessKey::Key`].
     Key(MachineKey),
 }
 
-/// What the cluster asks of those who administer it, until there is an administrator.
+/// Authentication policy for administration until an administrator exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// Whether calls from other machines need a login. A cluster that was founded by a release without users asks nobody.
+    /// Whether remote calls require a login. False in clusters bootstrapped by a release without users.
     pub login: bool,
 }
 
-/// Somebody who logs in.
+/// A user account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// bcrypt
+    /// bcrypt hash.
     pub password: Hidden,
-    /// drawn with each password: tokens of another one are worth nothing
+    /// Random value that changes with the password. Tokens of other epochs are invalid.
     pub epoch: u64,
-    /// what he is; each of these roles names him
+    /// Assigned roles; mirrors [`Role::users`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub roles: BTreeSet<String>,
-    /// since the Unix epoch
+    /// Creation time since the Unix epoch.
     pub created: Millis,
 }
 
 impl User {
-    /// Whether he may do everything.
+    /// Returns whether the user has the administrator role.
     pub fn is_administrator(&self) -> bool {
         self.roles.contains(ADMINISTRATOR)
     }
 }
 
-/// What some users have in common. There is one for as long as somebody has it.
+/// A set of permissions shared by users. Exists only while it has users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Role {
-    /// who has it; each of these users names it
+    /// Users with this role; mirrors [`User::roles`].
     pub users: BTreeSet<String>,
-    /// what they may do
+    /// Granted permissions.
     pub permissions: BTreeSet<Permission>,
 }
 
-/// What a machine identifies itself with.
+/// An API key for automated clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineKey {
-    /// SHA-256 of the key, in hexadecimal digits: the key itself is 32 random bytes, and nobody keeps it
+    /// Hex SHA-256 of the key. The key itself (32 random bytes) is not stored.
     pub digest: String,
-    /// what it may do
+    /// Granted permissions.
     pub permissions: BTreeSet<Permission>,
-    /// when it ends, since the Unix epoch
+    /// Expiry time since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Millis>,
-    /// since the Unix epoch
+    /// Creation time since the Unix epoch.
     pub created: Millis,
 }

@@ -1,20 +1,20 @@
-//! Who asks, and what he may do at this moment.
+//! The principal of a request and its current permissions.
 
 use super::lockout::{Lockout, MissingPermission};
 use super::{Action, Login, Permission, Place, Right, Rights, Thing};
 use std::sync::Arc;
 
-/// What everybody may, whoever he is.
+/// Access allowed without authentication.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Anybody {
-    /// what clients do: services, configurations and namespaces, and looking at the node and its members
+    /// Client operations: services, configurations, namespaces, and reading the node and its members.
     pub clients: bool,
-    /// everything but services and configurations
+    /// Everything but services and configurations.
     pub administration: bool,
 }
 
 impl Anybody {
-    /// Whether everybody may do it, in whichever place.
+    /// Returns whether `action` is allowed anonymously on all resources of this kind.
     pub const fn may(self, action: Action, thing: Thing) -> bool {
         match thing {
             Thing::Services | Thing::Configs => self.clients,
@@ -32,7 +32,7 @@ impl Anybody {
         Self { clients: false, ..self }
     }
 
-    /// Whether everybody may ask what needs this.
+    /// Returns whether anonymous callers meet the requirement.
     pub const fn has(self, right: Right) -> bool {
         match right {
             Right::Open => true,
@@ -42,23 +42,23 @@ impl Anybody {
     }
 }
 
-/// Somebody who has shown who he is.
+/// An authenticated user or API key.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// the name of the user; of a machine `key:NAME`
+    /// User name, or `key:NAME` for an API key.
     pub name: Arc<str>,
-    /// whether he may do everything
+    /// Whether the account has all permissions.
     pub all: bool,
-    /// what he may do otherwise
+    /// Permissions of a non-administrator.
     pub rights: Rights,
 }
 
-/// See the module.
+/// The caller of a request, authenticated or anonymous.
 #[derive(Clone, Debug, Default)]
 pub struct Who {
-    /// none where he did not say who he is, or nobody asked
+    /// `None` if no credentials were given or checked.
     pub account: Option<Arc<Account>>,
-    /// what he may as everybody does
+    /// Access that requires no authentication.
     pub anybody: Anybody,
     /// The login behind `account`. A request signed by the command line has none.
     pub login: Option<Arc<Login>>,
@@ -102,28 +102,29 @@ impl Who {
         })
     }
 
-    /// His name; none of nobody in particular.
+    /// Returns the account name, or `None` if anonymous.
     pub fn name(&self) -> Option<&str> {
         self.account.as_ref().map(|account| &*account.name)
     }
 
-    /// Whether he may do everything.
+    /// Returns whether the principal has administrative access.
     pub fn is_administrator(&self) -> bool {
         self.anybody.administration || self.account.as_ref().is_some_and(|account| account.all)
     }
 
-    /// Whether he may do it everywhere, so that no place has to be looked at.
+    /// Returns whether `action` is allowed on all resources of this kind, so that no per-resource check is
+    /// needed.
     pub fn may_anywhere(&self, action: Action, thing: Thing) -> bool {
         self.anybody.may(action, thing) || self.account.as_ref().is_some_and(|account| account.all)
     }
 
-    /// Whether he may do it there.
+    /// Returns whether `action` is allowed on the resource.
     pub fn may(&self, action: Action, place: &Place<'_>) -> bool {
         self.decide(action, place).is_some()
     }
 
-    /// Whether he may ask what needs this, about some place at least. Lists of namespaces hold what he may see, and are for
-    /// everybody who is somebody.
+    /// Returns whether the requirement is met for at least one resource. Any authenticated principal may list
+    /// namespaces; the list is filtered.
     pub fn has(&self, right: Right) -> bool {
         let Some(account) = &self.account else { return self.anybody.has(right) };
         match right {
@@ -134,7 +135,7 @@ impl Who {
         }
     }
 
-    /// Whether he sees that there is such a namespace: he may read or write something in there.
+    /// Returns whether the namespace is visible, which takes read or write access to something in it.
     pub fn sees_namespace(&self, id: &str) -> bool {
         self.may(Action::Read, &Place::own(Thing::Namespaces, id))
     }

@@ -1,4 +1,4 @@
-//! The newest version of every publication that this node knows of, those that were removed included.
+//! The latest known version of every publication, including tombstones.
 
 use super::owner::{NodeId, mix};
 use super::record::{Gone, Key};
@@ -8,29 +8,29 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
-/// How long a removal is remembered, in milliseconds: longer than any message can be under way, and longer than
-/// a node that was cut off keeps what it cannot hear (180 s).
+/// How long a tombstone is kept. It exceeds the longest message delay and the 180 s for which a partitioned
+/// node keeps unconfirmed data.
 pub const TOMBSTONE_KEPT: Millis = Millis::from_secs(600);
-/// Most tombstones; past it the oldest go early.
+/// Maximum number of tombstones. Beyond it, the oldest are purged early.
 const MOST_TOMBSTONES: usize = 1_000_000;
-/// Parts into which the publications of a writer are divided when digests differ.
+/// Number of buckets that a writer's publications are split into when digests differ.
 pub const BUCKETS: usize = 256;
 
-/// Sum of a set of publications, with their versions: equal sets have equal digests.
+/// Order-independent checksum of a set of publications and their versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest {
-    /// how many
+    /// Number of publications.
     pub count: u64,
-    /// their hashes, by exclusive or
+    /// XOR of their hashes.
     pub hash: u64,
 }
 
-/// What is known of one publication.
+/// The known state of one publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// its newest version
+    /// Its latest version.
     pub version: Version,
-    /// why it was removed; none while it is there
+    /// Why it was removed, or `None` if it is live.
     pub gone: Option<Gone>,
 }
 
@@ -40,27 +40,27 @@ struct Sums {
     buckets: Box<[u64; BUCKETS]>,
 }
 
-/// See the module.
+/// Versions, tombstones and per-writer digests of all publications.
 #[derive(Debug, Default)]
 pub struct Ledger {
     entries: BTreeMap<Key, Entry>,
     sums: BTreeMap<NodeId, Sums>,
-    /// removals in the order in which this node learnt of them
+    /// Removals in order of arrival.
     tombstones: VecDeque<(Millis, Key, Version)>,
 }
 
 impl Ledger {
-    /// What is known of `key`.
+    /// Returns the entry for `key`.
     pub fn get(&self, key: &Key) -> Option<Entry> {
         self.entries.get(key).copied()
     }
 
-    /// Whether `version` of `key` is news.
+    /// Returns whether `version` is newer than the known version of `key`.
     pub fn is_news(&self, key: &Key, version: Version) -> bool {
         self.entries.get(key).is_none_or(|known| known.version < version)
     }
 
-    /// Puts a version in place of the former one. Answers false, and changes nothing, when it is not newer.
+    /// Stores a version. Returns `false` and changes nothing if it is not newer.
     pub fn put(&mut self, now: Millis, key: &Key, version: Version, gone: Option<Gone>) -> bool {
         if !self.is_news(key, version) {
             return false;
@@ -89,7 +89,7 @@ impl Ledger {
         }
     }
 
-    /// Forgets old tombstones.
+    /// Removes expired tombstones.
     pub fn purge(&mut self, now: Millis) {
         while let Some((buried, _, _)) = self.tombstones.front()
             && (now.since(*buried) >= TOMBSTONE_KEPT || self.tombstones.len() > MOST_TOMBSTONES)
@@ -101,33 +101,33 @@ impl Ledger {
         }
     }
 
-    /// When the oldest tombstone is forgotten.
+    /// Returns when the oldest tombstone expires.
     pub fn next_purge(&self) -> Option<Millis> {
         self.tombstones.front().map(|(buried, ..)| *buried + TOMBSTONE_KEPT)
     }
 
-    /// How many publications are there, and how many tombstones are kept.
+    /// Returns the numbers of live publications and of tombstones.
     pub fn len(&self) -> (usize, usize) {
         let live = self.sums.values().map(|sums| usize::try_from(sums.whole.count).unwrap_or(usize::MAX));
         (live.sum(), self.tombstones.len())
     }
 
-    /// Who wrote anything that is there.
+    /// Returns the writers of live publications.
     pub fn writers(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.sums.keys().copied()
     }
 
-    /// Of what `writer` wrote last and is there.
+    /// Returns the digest of the live publications last written by `writer`.
     pub fn digest(&self, writer: NodeId) -> Digest {
         self.sums.get(&writer).map(|sums| sums.whole).unwrap_or_default()
     }
 
-    /// The same for each bucket.
+    /// Returns the hash of each bucket of `writer`.
     pub fn buckets(&self, writer: NodeId) -> Vec<u64> {
         self.sums.get(&writer).map_or_else(|| vec![0; BUCKETS], |sums| sums.buckets.to_vec())
     }
 
-    /// Everything in `buckets` that `writer` wrote last and is there. Looks at all publications.
+    /// Returns the live publications in `buckets` last written by `writer`. Scans all publications.
     pub fn versions(&self, writer: NodeId, buckets: &BTreeSet<u8>) -> Vec<(Key, Version)> {
         let wanted = |(key, entry): &(&Key, &Entry)| {
             entry.version.node == writer
@@ -137,13 +137,13 @@ impl Ledger {
         self.entries.iter().filter(wanted).map(|(key, entry)| (key.clone(), entry.version)).collect()
     }
 
-    /// All keys from the one after `after`, tombstones included.
+    /// Returns the keys after `after`, including tombstones.
     pub fn keys_after<'a>(&'a self, after: Option<&'a Key>) -> impl Iterator<Item = &'a Key> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.entries.range((from, Bound::Unbounded)).map(|(key, _)| key)
     }
 
-    /// All publications that are there and that `writer` wrote last.
+    /// Returns the live publications last written by `writer`.
     pub fn written_by(&self, writer: NodeId) -> Vec<Key> {
         let wanted = |(_, entry): &(&Key, &Entry)| entry.version.node == writer && entry.gone.is_none();
         self.entries.iter().filter(wanted).map(|(key, _)| key.clone()).collect()
@@ -193,7 +193,7 @@ mod tests {
     }
 
     proptest! {
-        /// Versions of the same publications in two orders, some twice.
+        /// Applies the same versions in two orders, with duplicates.
         #[test]
         fn the_order_of_arrival_does_not_matter(
             writes in proptest::collection::vec((0u16..12, 1u64..40, 1u64..4), 1..80),

@@ -1,44 +1,43 @@
-//! The member list: who is in it, how each is doing, whom to report to next.
+//! The member list, member states and the schedule of liveness reports.
 
 use super::owner::{NodeId, View};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// From ready to the first report, in milliseconds. Source: Nacos `ServerMemberManager`.
+/// Delay from readiness to the first report. Source: Nacos `ServerMemberManager`.
 pub const FIRST_REPORT: Millis = Millis::from_secs(5);
-/// Between two reports, each to the next member in turn. Source: Nacos `MemberInfoReportTask`.
+/// Interval between reports, which go to the members round-robin. Source: Nacos `MemberInfoReportTask`.
 pub const REPORT_EVERY: Millis = Millis::from_secs(2);
-/// Between two reports to each member that is not UP. Source: Nacos 3 `UnhealthyMemberInfoReportTask`.
+/// Interval between reports to each member that is not UP. Source: Nacos 3 `UnhealthyMemberInfoReportTask`.
 pub const RECHECK_EVERY: Millis = Millis::from_secs(5);
-/// Failures in a row that a member may have before it is DOWN.
-/// Source: Nacos `nacos.core.member.fail-access-cnt`.
+/// Consecutive failures tolerated before a member is DOWN. Source: Nacos `nacos.core.member.fail-access-cnt`.
 pub const FAILURES_MOST: u32 = 3;
 
-/// How a member is doing. Source: Nacos `NodeState`.
+/// Liveness state of a member. Source: Nacos `NodeState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum MemberState {
-    /// not serving yet
+    /// Not serving yet.
     Starting,
-    /// serving
+    /// Serving.
     Up,
-    /// failed a report
+    /// A report failed.
     Suspicious,
-    /// failed too many
+    /// Too many reports failed.
     Down,
-    /// taken out by an operator
+    /// Isolated by an operator.
     Isolation,
 }
 
 impl MemberState {
-    /// The state of that name, in any case.
+    /// Parses a state name, ignoring case.
     pub fn of_word(word: &str) -> Option<Self> {
         let all = [Self::Starting, Self::Up, Self::Suspicious, Self::Down, Self::Isolation];
         all.into_iter().find(|state| state.word().eq_ignore_ascii_case(word))
     }
 
-    /// Nacos's word for it.
+    /// Returns the name that Nacos uses.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Starting => "STARTING",
@@ -49,7 +48,7 @@ impl MemberState {
         }
     }
 
-    /// Whether such a member owns clients (N324).
+    /// Returns whether a member in this state owns clients (N324).
     pub const fn serves(self) -> bool {
         matches!(self, Self::Up | Self::Suspicious)
     }
@@ -58,28 +57,28 @@ impl MemberState {
 /// Another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// how it is doing
+    /// Its liveness state.
     pub state: MemberState,
-    /// reports that failed in a row
+    /// Consecutive failed reports.
     pub failures: u32,
-    /// who it is; none until it was reached for the first time
+    /// Its id, or `None` until it has been reached.
     pub id: Option<NodeId>,
 }
 
-/// The other members of the list, by address. See the module.
+/// The other members, by address.
 #[derive(Clone, Debug)]
 pub struct Members {
     this: NodeId,
     address: String,
     peers: BTreeMap<String, Peer>,
-    /// the one that was reported to last
+    /// Round-robin position.
     turn: String,
     report_at: Option<Millis>,
     recheck_at: Option<Millis>,
 }
 
 impl Members {
-    /// Only this node.
+    /// Creates a list that contains only this node.
     pub fn new(this: NodeId, address: &str) -> Self {
         Self {
             this,
@@ -91,8 +90,8 @@ impl Members {
         }
     }
 
-    /// Takes over the addresses of a new list. Members that stay keep what is known of them, and one that
-    /// moved is known again as soon as it is reached. Answers whether anything changed.
+    /// Replaces the addresses and returns whether anything changed. Remaining members keep their state; one
+    /// that moved is recognised by its id once reached.
     pub fn found(&mut self, addresses: &[String]) -> bool {
         let wanted: BTreeSet<&str> =
             addresses.iter().map(String::as_str).filter(|address| *address != self.address).collect();
@@ -109,18 +108,18 @@ impl Members {
         changed
     }
 
-    /// This node serves from now on: reports begin.
+    /// Schedules the first reports, once this node is ready.
     pub fn ready(&mut self, now: Millis) {
         self.report_at = Some(now + FIRST_REPORT);
         self.recheck_at = Some(now + RECHECK_EVERY);
     }
 
-    /// When [`Members::tick`] has something to do.
+    /// Returns when [`MemberList::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
         self.report_at.into_iter().chain(self.recheck_at).min()
     }
 
-    /// To whom this node has to report now.
+    /// Returns the addresses to report to now.
     pub fn tick(&mut self, now: Millis) -> BTreeSet<String> {
         let mut due = BTreeSet::new();
         if self.report_at.is_some_and(|at| at <= now) {
@@ -139,7 +138,7 @@ impl Members {
         due
     }
 
-    /// `id` at `address` was reached, or reported to us. Answers whether anything changed.
+    /// Records that `id` at `address` responded or sent a report. Returns whether anything changed.
     pub fn reached(&mut self, address: &str, id: NodeId, starting: bool) -> bool {
         let Some(peer) = self.peers.get_mut(address).filter(|_| id != self.this) else { return false };
         let state = if starting { MemberState::Starting } else { MemberState::Up };
@@ -149,8 +148,8 @@ impl Members {
         changed
     }
 
-    /// A report to `address` failed, for a reason that is `Connection refused` or another. Answers whether its
-    /// state changed.
+    /// Records a failed report, and returns whether the member's state changed. A refused connection marks it
+    /// DOWN at once.
     pub fn failed(&mut self, address: &str, reason: &str) -> bool {
         let Some(peer) = self.peers.get_mut(address) else { return false };
         peer.failures = peer.failures.saturating_add(1);
@@ -164,13 +163,12 @@ impl Members {
         std::mem::replace(&mut peer.state, state) != state
     }
 
-    /// All others, by address.
+    /// Returns the other members, by address.
     pub fn peers(&self) -> &BTreeMap<String, Peer> {
         &self.peers
     }
 
-    /// The members as the rules of naming see them. One that is in the list under two addresses serves when it
-    /// does so under either.
+    /// Returns the view that Distro uses. A member listed under two addresses is serving if either is.
     pub fn view(&self) -> View {
         let mut view = View::default();
         for peer in self.peers.values() {

@@ -1,6 +1,6 @@
-//! What nodes tell each other about ephemeral data. Any of them may be lost, doubled, late or out of order.
+//! Distro messages. Any of them may be lost, duplicated, delayed or reordered.
 //!
-//! An older release ignores a field that it does not know, but closes the connection over an unknown variant.
+//! An older release ignores an unknown field, but closes the connection on an unknown variant.
 
 use super::ledger::Digest;
 use super::owner::NodeId;
@@ -9,89 +9,90 @@ use super::version::Version;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// Most records of one message.
+/// Maximum number of records in a message.
 pub const MOST_RECORDS: usize = 512;
-/// Most instances in the records of one message; a publication with more travels alone.
+/// Maximum number of instances in a message. A publication with more is sent alone.
 pub const MOST_INSTANCES: usize = 2_048;
-/// Most keys of one message.
+/// Maximum number of keys in a message.
 pub const MOST_KEYS: usize = 4_096;
 
-/// Asks whether any member hears these clients.
+/// Asks whether any member receives heartbeats from these clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Inquiry {
-    /// the member that asks; not the sender if the inquiry was relayed
+    /// The originating member, which is not the sender if the inquiry was relayed.
     pub asker: NodeId,
-    /// each publication with how long it has been silent, as far as the asker knows
+    /// Each publication with the time since its last heartbeat known to the originator.
     pub silent: Vec<(Key, Millis)>,
 }
 
-/// One message between two nodes.
+/// A message between two members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Message {
-    /// newest versions of publications; answered with [`Message::Ack`]
+    /// Latest versions of publications, acknowledged with [`DistroMessage::Ack`].
     Sync {
-        /// given back in the answer
+        /// Echoed in the acknowledgement.
         seq: u64,
-        /// in no particular order
+        /// The records, unordered.
         records: Vec<Record>,
     },
-    /// the records of `seq` were merged
+    /// The records of a sync were merged.
     Ack {
-        /// of the sync
+        /// Sequence number of the sync.
         seq: u64,
     },
-    /// what the sender holds, by who wrote it; answered only where the receiver holds something else
+    /// The sender's digests. The receiver responds only if its own differ.
     Verify {
-        /// the sender itself, and those it cannot reach
+        /// Digests for the sender itself and for the writers that it cannot reach.
         writers: Vec<(NodeId, Digest)>,
     },
-    /// the receiver of a verify holds other records of `writer`
+    /// Response to `Verify`: the digest for `writer` differs.
     Differ {
-        /// whose
+        /// The writer.
         writer: NodeId,
-        /// a digest of each bucket
+        /// Hash of each bucket.
         buckets: Vec<u64>,
     },
-    /// all that the sender holds of `writer` in `buckets`
+    /// The sender's versions for `writer` in `buckets`.
     Versions {
-        /// whose
+        /// The writer.
         writer: NodeId,
-        /// which; sorted
+        /// Bucket numbers, sorted.
         buckets: Vec<u8>,
-        /// all of them, tombstones apart
+        /// All live publications in them.
         known: Vec<(Key, Version)>,
     },
-    /// send these
+    /// Requests records.
     Want {
-        /// which
+        /// Their keys.
         keys: Vec<Key>,
     },
-    /// clients that the sender hears and the receiver judges
+    /// Forwards heartbeats to the member that owns their clients.
     Renew {
-        /// each with how long ago it was last heard
+        /// Each publication with the age of its last heartbeat.
         heard: Vec<(Key, Millis)>,
-        /// clients that a member is about to declare silent; answered with a renewal of those that the receiver hears
+        /// Clients that a member is about to expire. The receiver responds with a renewal for those that are
+        /// alive.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         inquiry: Option<Inquiry>,
-        /// the member that `heard` is meant for, if it answers an inquiry that the receiver relayed
+        /// The member to forward this to, if it responds to a relayed inquiry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         relay_to: Option<NodeId>,
     },
-    /// a node without data asks for all of it
+    /// Requests a page of all data, for the initial load.
     Load {
-        /// the last key it has got
+        /// The last key received.
         after: Option<Key>,
     },
-    /// a part of all data, in the order of keys
+    /// A page of all data, in key order.
     Page {
-        /// the key it was asked with
+        /// The key from the request.
         after: Option<Key>,
-        /// the next records; none when there are no more
+        /// The next records.
         records: Vec<Record>,
-        /// the key to go on from; none at the end
+        /// The key to continue after, or `None` at the end.
         next: Option<Key>,
-        /// whether the sender itself has all data
+        /// Whether the sender itself has all data.
         complete: bool,
     },
 }
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
     use crate::ids::{ClientId, ServiceKey};
 
-    /// As releases without inquiries declare it.
+    /// The message type of releases without inquiries.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     enum OlderMessage {

@@ -1,13 +1,12 @@
-//! What several nodes do together, without the network between them.
+//! Membership and Distro replication, without networking.
 //!
-//! [`members`] holds the member list and how each member is doing; [`owner`] says which of them judges a client;
-//! the rest is Distro, the copying of ephemeral data: every node holds everything and answers reads from it.
+//! [`members`] tracks the member list and [`owner`] assigns each client to a member. The rest is Distro,
+//! which replicates ephemeral data so that every node can serve reads.
 //!
-//! The unit that is copied is one *publication*, what a client has in a service ([`record`]). Every write gets a
-//! [`version`]; of two versions of a publication the higher one counts on every node, so that records may arrive
-//! late, twice, or in any order. What was removed leaves a tombstone in the [`ledger`] for longer than anything
-//! late can still be under way. An [`outbox`] per member repeats what was not acknowledged, and a digest per
-//! writer, compared every few seconds, finds what was lost all the same.
+//! The unit of replication is a *publication*: one client's instances in one service ([`record`]). Every
+//! write has a [`version`] and the highest wins, so records may arrive late, twice or out of order. A removal
+//! leaves a tombstone in the [`ledger`]. An [`outbox`] per member retransmits unacknowledged records, and
+//! periodic comparison of digests (anti-entropy) repairs what was still lost.
 
 pub mod ledger;
 pub mod members;

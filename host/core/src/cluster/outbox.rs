@@ -1,14 +1,17 @@
-//! What one member has not acknowledged yet: keys only, so that a slow member costs memory per publication and
-//! always gets the newest version. One message at a time is under way.
+//! Per-member queue of unacknowledged publications.
+//!
+//! It holds only keys, so a slow member costs memory per publication and always gets the latest version. One
+//! sync is in flight at a time.
 
 use super::record::Key;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
-/// Silence after which a sync is repeated, in milliseconds.
-/// Source: Nacos `nacos.core.protocol.distro.data.sync.retryDelayMs`.
+/// Delay before an unacknowledged sync is retried. Source: Nacos
+/// `nacos.core.protocol.distro.data.sync.retryDelayMs`.
 pub const SYNC_RETRY: Millis = Millis::from_secs(3);
-/// Most keys that wait for one member. Past it they are dropped: verify finds what is missing.
+/// Maximum number of keys queued for one member. Beyond it they are dropped, and anti-entropy repairs the
+/// difference.
 pub const MOST_WAITING: usize = 200_000;
 
 #[derive(Debug)]
@@ -18,18 +21,18 @@ struct Sent {
     repeat_at: Millis,
 }
 
-/// See the module.
+/// The keys that one member has not acknowledged.
 #[derive(Debug, Default)]
 pub struct Outbox {
     waiting: BTreeSet<Key>,
     sent: Option<Sent>,
     seq: u64,
-    /// syncs that had to be repeated
+    /// Number of retried syncs.
     pub repeated: u64,
 }
 
 impl Outbox {
-    /// Has `key` sent, in its newest version.
+    /// Queues `key` to be sent in its latest version.
     pub fn add(&mut self, key: Key) {
         if self.waiting.len() >= MOST_WAITING {
             self.waiting.clear();
@@ -37,18 +40,18 @@ impl Outbox {
         self.waiting.insert(key);
     }
 
-    /// Whether everything was acknowledged.
+    /// Returns whether everything was acknowledged.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.sent.is_none()
     }
 
-    /// How many keys are not acknowledged.
+    /// Returns the number of unacknowledged keys.
     pub fn len(&self) -> usize {
         self.waiting.len() + self.sent.as_ref().map_or(0, |sent| sent.keys.len())
     }
 
-    /// The next keys to send and their number, unless some are under way. `take` says how many more instances
-    /// a key takes and answers false when the message is full.
+    /// Returns the next keys to send and their sequence number, unless a sync is in flight. `take` returns
+    /// `false` when a key no longer fits in the message.
     pub fn next(&mut self, now: Millis, mut take: impl FnMut(&Key) -> bool) -> Option<(u64, Vec<Key>)> {
         if self.sent.is_some() || self.waiting.is_empty() {
             return None;
@@ -66,7 +69,7 @@ impl Outbox {
         Some((self.seq, keys))
     }
 
-    /// The member has merged `seq`. Answers false for an answer that is late.
+    /// Records an acknowledgement. Returns `false` if it is stale.
     pub fn acknowledged(&mut self, seq: u64) -> bool {
         let current = self.sent.as_ref().is_some_and(|sent| sent.seq == seq);
         if current {
@@ -75,14 +78,14 @@ impl Outbox {
         current
     }
 
-    /// Puts what is under way for too long back into the line.
+    /// Requeues the sync in flight if it has timed out.
     pub fn tick(&mut self, now: Millis) {
         if self.sent.as_ref().is_some_and(|sent| sent.repeat_at <= now) {
             self.repeat();
         }
     }
 
-    /// Puts what is under way back into the line: the member was lost and is back.
+    /// Requeues the sync in flight, for example after a reconnect.
     pub fn repeat(&mut self) {
         if let Some(sent) = self.sent.take() {
             self.repeated += 1;
@@ -90,7 +93,7 @@ impl Outbox {
         }
     }
 
-    /// When [`Outbox::tick`] has something to do.
+    /// Returns when [`Outbox::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
         self.sent.as_ref().map(|sent| sent.repeat_at)
     }

@@ -1,13 +1,13 @@
-//! Which member judges a client: rendezvous hashing over the members that serve.
+//! Assigns clients to serving members by rendezvous hashing.
 //!
-//! Every member and client together have a weight; the member with the highest owns the client. When a member
-//! comes or goes, only its own share moves.
+//! The member with the highest weight for a client owns it. When a member joins or leaves, only its own share
+//! moves.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Identity of a node, kept in its data directory: it outlives restarts and changes of address.
+/// Identity of a node. It is stored in the data directory and survives restarts and address changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(pub u64);
@@ -27,30 +27,30 @@ impl fmt::Debug for NodeId {
 /// The other members as this node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
-    /// all that were ever reached and are still in the list; true for those that serve (UP or SUSPICIOUS)
+    /// Listed members that have been reached; `true` for those that are serving (UP or SUSPICIOUS).
     pub others: BTreeMap<NodeId, bool>,
 }
 
 impl View {
-    /// Whether `node` is another member that serves.
+    /// Returns whether `node` is another member that is serving.
     pub fn serves(&self, node: NodeId) -> bool {
         self.others.get(&node).is_some_and(|serves| *serves)
     }
 
-    /// This node and the others that serve.
+    /// Returns this node and the serving members.
     pub fn ring(&self, this: NodeId) -> BTreeSet<NodeId> {
         let serving = self.others.iter().filter(|(_, serves)| **serves).map(|(id, _)| *id);
         serving.chain([this]).collect()
     }
 }
 
-/// Who of `ring` owns `tag`; none for an empty ring.
+/// Returns the owner of `tag`, or `None` if `ring` is empty.
 pub fn owner(ring: &BTreeSet<NodeId>, tag: &str) -> Option<NodeId> {
     let tag = hash(tag.as_bytes());
     ring.iter().copied().max_by_key(|node| (mix(tag ^ mix(node.0)), *node))
 }
 
-/// `ring` in the order in which its members would own `tag`: the owner first.
+/// Returns `ring` ordered by weight for `tag`, the owner first.
 pub fn ranked(ring: &BTreeSet<NodeId>, tag: &str) -> Vec<NodeId> {
     let tag = hash(tag.as_bytes());
     let mut ranked: Vec<NodeId> = ring.iter().copied().collect();
@@ -58,7 +58,7 @@ pub fn ranked(ring: &BTreeSet<NodeId>, tag: &str) -> Vec<NodeId> {
     ranked
 }
 
-/// The same on every node and in every release: FNV-1a, then a finalizer that spreads it over all bits.
+/// FNV-1a followed by [`mix`]. It must be identical on every node and in every release.
 pub fn hash(bytes: &[u8]) -> u64 {
     let fold = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     mix(bytes.iter().fold(0xcbf2_9ce4_8422_2325, fold))

@@ -1,4 +1,4 @@
-//! What is copied between nodes: one publication of one client in one service.
+//! The unit of replication: one client's publication in one service.
 
 use super::owner::{hash, mix};
 use super::version::Version;
@@ -10,19 +10,19 @@ use std::sync::Arc;
 /// Identity of a publication.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key {
-    /// who publishes
+    /// The publishing client.
     pub client: ClientId,
-    /// into which service
+    /// The service.
     pub service: ServiceKey,
 }
 
 impl Key {
-    /// The publication of `client` in `service`.
+    /// Creates the key of `client` in `service`.
     pub fn new(client: &ClientId, service: &ServiceKey) -> Self {
         Self { client: client.clone(), service: service.clone() }
     }
 
-    /// A number that is the same on every node.
+    /// Returns a hash that is identical on every node.
     pub fn hash(&self) -> u64 {
         let parts = [self.service.namespace(), self.service.group(), self.service.name()];
         let service = parts.iter().fold(0, |sum, part| mix(sum ^ hash(part.as_bytes())));
@@ -33,26 +33,26 @@ impl Key {
 /// One version of a publication.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// which
+    /// The publication.
     pub key: Key,
-    /// when and by whom it was written
+    /// When and by which node it was written.
     pub version: Version,
-    /// what was written
+    /// The written state.
     pub state: State,
 }
 
-/// What a publication is.
+/// Whether a publication is live or removed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// there, with these instances
+    /// Live, with these instances.
     Live(Vec<Arc<Instance>>),
-    /// removed
+    /// Removed.
     Gone(Gone),
 }
 
 impl State {
-    /// Why it is gone; none while it is there.
+    /// Returns why it was removed, or `None` if it is live.
     pub fn gone(&self) -> Option<Gone> {
         match self {
             Self::Live(_) => None,
@@ -60,7 +60,7 @@ impl State {
         }
     }
 
-    /// How much of a message it takes, in instances; at least one.
+    /// Returns its size in instances, at least 1.
     pub fn weight(&self) -> usize {
         match self {
             Self::Live(instances) => instances.len().max(1),
@@ -73,9 +73,9 @@ impl State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Gone {
-    /// its client said so, or the client's connection ended
+    /// The client deregistered it or disconnected.
     Withdrawn,
-    /// it was silent for too long, as far as one node could hear; a node that does hear it may object
+    /// One node saw its heartbeat time out. A node that still receives heartbeats may object.
     Silent,
 }
 

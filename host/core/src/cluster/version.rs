@@ -1,35 +1,36 @@
-//! Versions of publications: what was written later counts, by a clock that never runs behind what it has seen.
+//! Versions of publications: last writer wins, by a hybrid logical clock.
 
 use super::owner::NodeId;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// Bits of a stamp below its milliseconds: 1,024 writes a millisecond before stamps run ahead of the time.
+/// Low bits of a stamp that hold the counter. They allow 1,024 writes per millisecond before stamps run ahead
+/// of the clock.
 const COUNTER_BITS: u32 = 16;
 /// Minimum distance between the stamps of two client writes. A timeout or an objection adds 1 to a publication's stamp, which
 /// must not lift it above a later registration of the same instance.
 const STAMP_STEP: u64 = 64;
-/// A stamp this far ahead of our own time is not believed, in milliseconds: a node whose clock is a day off
-/// would otherwise win against every write of that day.
+/// Stamps further ahead of the local clock are rejected. Otherwise a node with a wrong clock would win
+/// against all later writes.
 pub const AHEAD_MOST: Millis = Millis::from_secs(24 * 3600);
 
-/// When and by whom a publication was written. Ordered; two writes never have the same.
+/// When and by which node a publication was written. Versions are unique and totally ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Version {
-    /// a hybrid logical clock: milliseconds of the writer's clock, then a counter
+    /// Milliseconds of the writer's clock, then a counter.
     pub stamp: u64,
-    /// who wrote
+    /// The writer.
     pub node: NodeId,
 }
 
 impl Version {
-    /// Whether no sane clock can have written it by now.
+    /// Returns whether the stamp is more than [`MAX_CLOCK_SKEW`] ahead of `now`.
     pub fn is_of_the_future(&self, now: Millis) -> bool {
         self.stamp >> COUNTER_BITS > (now + AHEAD_MOST).0
     }
 }
 
-/// Hands out the versions of one node.
+/// Issues the versions of one node.
 #[derive(Clone, Debug)]
 pub struct Stamps {
     node: NodeId,
@@ -37,18 +38,18 @@ pub struct Stamps {
 }
 
 impl Stamps {
-    /// The versions of `node`.
+    /// Creates the clock of `node`.
     pub fn new(node: NodeId) -> Self {
         Self { node, last: 0 }
     }
 
-    /// A version above all that were handed out or seen before.
+    /// Returns a version above all that were issued or observed.
     pub fn next(&mut self, now: Millis) -> Version {
         self.last = (self.last + STAMP_STEP).max(now.0 << COUNTER_BITS);
         Version { stamp: self.last, node: self.node }
     }
 
-    /// Takes note of another node's version.
+    /// Advances the clock past another node's version.
     pub fn saw(&mut self, version: Version) {
         self.last = self.last.max(version.stamp);
     }

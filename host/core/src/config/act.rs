@@ -1,75 +1,75 @@
-//! What can be done to configurations and namespaces.
+//! Operations on configurations and namespaces.
 
 use super::{ConfigKey, Given, GrayRule, Keep, Md5, Namespace};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// Something that is done to a configuration.
+/// An operation on a configuration, with its context.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Edit {
-    /// which one
+    /// Target configuration.
     pub key: ConfigKey,
-    /// what
+    /// The operation.
     pub act: Act,
-    /// when, since the Unix epoch
+    /// Time since the Unix epoch.
     pub at: Millis,
-    /// by whom, as far as that was said
+    /// User name, if provided.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<Box<str>>,
-    /// from which address
+    /// Source address.
     pub ip: Box<str>,
-    /// how much of the past is kept
+    /// History retention limits.
     pub keep: Keep,
 }
 
-/// What is done.
+/// An operation on a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Act {
-    /// a new text, for everybody or for some
+    /// Publishes a formal or gray version.
     Publish {
-        /// the text
+        /// New content.
         text: String,
-        /// of the text
+        /// MD5 of the content.
         md5: Md5,
-        /// what is said of it
+        /// Metadata of the content.
         given: Box<Given>,
-        /// whom it is for; none for everybody
+        /// Gray rule, or `None` for the formal version.
         #[serde(skip_serializing_if = "Option::is_none")]
         gray: Option<GrayRule>,
-        /// only if this is the MD5 of the version that is there; where there is none, it does not matter (C-033, C-034)
+        /// Compare-and-set: MD5 that the current version must have. Ignored if there is none (C-033, C-034).
         #[serde(skip_serializing_if = "Option::is_none")]
         only_if: Option<String>,
     },
-    /// the same with a text that was sent ahead
+    /// Publishes content that was staged in pieces.
     Gather {
-        /// the text
+        /// The staged content.
         pieces: Pieces,
-        /// of the text
+        /// MD5 of the content.
         md5: Md5,
-        /// what is said of it
+        /// Metadata of the content.
         given: Box<Given>,
-        /// whom it is for; none for everybody
+        /// Gray rule, or `None` for the formal version.
         gray: Option<GrayRule>,
-        /// as above
+        /// MD5 for compare-and-set.
         only_if: Option<String>,
     },
-    /// the same with content that was uploaded in chunks
+    /// Publishes content that was uploaded in chunks.
     Commit {
-        /// id of the upload
+        /// Id of the upload.
         upload: u64,
-        /// of the content
+        /// MD5 of the content.
         md5: Md5,
-        /// what is said of it
+        /// Metadata of the content.
         given: Box<Given>,
-        /// whom it is for; none for everybody
+        /// Gray rule, or `None` for the formal version.
         gray: Option<GrayRule>,
-        /// as above
+        /// MD5 for compare-and-set.
         only_if: Option<String>,
     },
     /// [`Act::Remove`] for a full disk: it writes no history record, and removes those of the configuration. A long history takes
     /// several commands; all but the last get [`Reply::NotEmpty`](crate::persist::Reply) and leave the version in place.
     Purge {
-        /// the name of the gray version
+        /// The name of the gray version.
         gray: Option<String>,
     },
     /// Changes the description and the tags of the formal version, without a history record.
@@ -79,31 +79,31 @@ pub enum Act {
         /// The new tags; `None` keeps them.
         tags: Option<Vec<Box<str>>>,
     },
-    /// no text any more, for everybody or for those of a gray version
+    /// Removes the formal version or a gray version.
     Remove {
-        /// the name of the gray version
+        /// The name of the gray version.
         gray: Option<String>,
     },
 }
 
-/// Something that is done to a namespace.
+/// An operation on a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NamespaceAct {
-    /// refused when there is one of this id
+    /// Creates it; rejected if the id exists.
     Create(Namespace),
-    /// nothing happens when there is none
+    /// Updates it; does nothing if it is missing.
     Update(Namespace),
-    /// what uses it stays
+    /// Deletes it, but keeps its services and configurations.
     Delete,
 }
 
-/// A text that was sent ahead.
+/// Reference to content that was staged in pieces before publishing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pieces {
-    /// where it waits: whoever sends another text there replaces it
+    /// Staging slot. A later upload to the same slot overwrites it.
     pub place: String,
-    /// tells it from what was in that place before
+    /// Distinguishes this upload from earlier ones in the slot.
     pub nonce: u64,
-    /// how many
+    /// Number of pieces.
     pub count: u32,
 }

@@ -1,30 +1,30 @@
-//! Versions for some readers, and which version a reader sees.
+//! Gray (beta) releases, and selection of the version that a client sees.
 
 use arcstr::ArcStr;
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The name of the version for listed addresses.
+/// Name of the gray version that targets a list of addresses.
 pub const BETA: &str = "beta";
-/// What goes before the tag in the name of a version for a tag. Source: Nacos `TagGrayRule`.
+/// Name prefix of versions that target a tag. Source: Nacos `TagGrayRule`.
 const TAG: &str = "tag_";
-/// The same for labels.
+/// Name prefix of versions that target labels.
 const LABELS: &str = "labels_";
-/// What SDKs put before the labels that an application gave them. Source: Nacos `ConnLabelsUtils`.
+/// Prefix that SDKs add to an application's labels. Source: Nacos `ConnLabelsUtils`.
 const OF_APP: &str = "app_";
 /// Separators of a list of addresses or labels: comma and semicolon, and what CJK keyboards type for them.
 const SEPARATORS: [char; 5] = [',', ';', '\u{ff0c}', '\u{ff1b}', '\u{3001}'];
 
-/// Whom a gray version is for. Source: Nacos `BetaGrayRule`, `TagGrayRule`.
+/// Selects the clients of a gray version. Source: Nacos `BetaGrayRule`, `TagGrayRule`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum GrayRule {
-    /// readers at these addresses
+    /// Readers at these addresses.
     Beta(Vec<Box<str>>),
-    /// readers with this tag
+    /// Readers with this tag.
     Tag(Box<str>),
-    /// readers whose connection has all of these labels
+    /// Readers whose connection has all of these labels.
     Labels(BTreeMap<Box<str>, Box<str>>),
 }
 
@@ -41,7 +41,7 @@ impl GrayRule {
         (!addresses.is_empty()).then_some(Self::Beta(addresses))
     }
 
-    /// Labels as people list them: `region=eu,zone=a`. None when there are none, or one is something else.
+    /// Parses labels such as `region=eu,zone=a`. Returns `None` if the list is empty or malformed.
     pub fn labels(list: &str) -> Option<Self> {
         let pair = |label: &str| {
             let (name, value) = label.split_once('=')?;
@@ -61,7 +61,7 @@ impl GrayRule {
         }
     }
 
-    /// The addresses or labels with commas between them, or the tag.
+    /// Returns the tag, or the comma-separated addresses or labels.
     pub fn expression(&self) -> String {
         match self {
             Self::Beta(addresses) => addresses.join(","),
@@ -74,7 +74,8 @@ impl GrayRule {
         }
     }
 
-    /// Higher ones go first, and of labels the longer list. Source: Nacos `BetaGrayRule.PRIORITY`.
+    /// Returns the priority; the highest wins. More labels rank higher. Source: Nacos
+    /// `BetaGrayRule.PRIORITY`.
     pub fn priority(&self) -> i32 {
         match self {
             Self::Beta(_) => i32::MAX,
@@ -85,7 +86,7 @@ impl GrayRule {
         }
     }
 
-    /// As Nacos keeps and shows it.
+    /// Returns the rule in Nacos's JSON format.
     pub fn json(&self) -> String {
         let kind = match self {
             Self::Beta(_) => "beta",
@@ -97,7 +98,7 @@ impl GrayRule {
             .to_string()
     }
 
-    /// Whether `reader` is one of them.
+    /// Returns whether the rule selects `reader`.
     pub fn fits(&self, reader: Reader<'_>) -> bool {
         match self {
             Self::Beta(addresses) => {
@@ -124,16 +125,16 @@ pub(super) fn parse_ip(text: &str) -> Option<IpAddr> {
     bare.parse().ok().map(|ip: IpAddr| ip.to_canonical())
 }
 
-/// Who reads.
+/// Client attributes that gray rules match on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reader<'a> {
-    /// its address
+    /// Its address.
     pub ip: &'a str,
-    /// the tag it has
+    /// The client's own tag.
     pub tag: Option<&'a str>,
-    /// the tag it asks for: without such a version there is nothing for it
+    /// An explicitly requested tag, which disables the fallback to the formal version.
     pub wanted_tag: Option<&'a str>,
-    /// the labels of its connection
+    /// The labels of its connection.
     pub labels: Option<&'a BTreeMap<ArcStr, ArcStr>>,
 }
 

@@ -1,69 +1,70 @@
-//! Which text a client has, and since when that is not the one it would get.
+//! Tracks which content a client has, and since when it is stale.
 
 use super::{Config, Md5, Reader};
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-/// Characters that are kept of what a client calls an MD5: one more than an MD5 has, so that no longer word becomes one.
+/// A client's MD5 is truncated to this length: one more than a valid MD5, so that truncation never makes it
+/// valid.
 const LONGEST: usize = 33;
 
-/// The text that a client has of a configuration, as far as a node can know.
+/// The content that a client is known to have for a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// blank for none
+    /// Empty if the client has no content.
     md5: ArcStr,
-    /// when it became stale, if it is
+    /// When it became stale, if it is.
     since: Millis,
 }
 
-/// A client's text beside today's versions. Versions have their names; that of the formal one is blank.
+/// A client's content compared with the current versions. The formal version has an empty name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Holding {
-    /// of the text; blank for none
+    /// MD5 of the client's content; empty if it has none.
     pub md5: ArcStr,
-    /// the version that has this text, if any
+    /// The version with that content, if any.
     pub version: Option<String>,
-    /// the version that the client would get, if any
+    /// The version that the client would get, if any.
     pub gets: Option<String>,
-    /// since when the two differ, since the Unix epoch; none for a client that is current
+    /// When the client became stale, since the Unix epoch; `None` if it is current.
     pub stale_since: Option<Millis>,
 }
 
 impl Held {
-    /// What `reader` says it has, at the date `now`. If that is stale, all that is known is that it was no later than when the
-    /// version came that it would get.
+    /// Records the MD5 that a client reports at wall-clock time `now`. If it is stale, the best known bound
+    /// is the publication time of the expected version.
     pub fn said(md5: &str, config: Option<&Config>, reader: Reader<'_>, now: Millis) -> Self {
         let gets = config.and_then(|config| config.visible(reader));
         let end = md5.char_indices().nth(LONGEST).map_or(md5.len(), |(at, _)| at);
         Self { md5: md5[..end].into(), since: gets.map_or(now, |gets| gets.version().modified) }
     }
 
-    /// What a client was sent at the date `now`.
+    /// Records the content sent to a client at wall-clock time `now`.
     pub fn sent(md5: Option<Md5>, now: Millis) -> Self {
         Self { md5: md5.map(|md5| md5.to_string().into()).unwrap_or_default(), since: now }
     }
 
-    /// Its MD5; blank for none.
+    /// Returns the MD5; empty if the client has no content.
     pub const fn md5(&self) -> &ArcStr {
         &self.md5
     }
 
-    /// What the client would get was `before` until the date `now`.
+    /// Records that the expected content stopped being `before` at wall-clock time `now`.
     pub fn outlives(&mut self, before: Option<Md5>, now: Millis) {
         if self.is(before) {
             self.since = now;
         }
     }
 
-    /// How it stands to `config`, for `reader`.
+    /// Compares the client's content with the versions of `config`.
     pub fn judged(&self, config: Option<&Config>, reader: Reader<'_>) -> Holding {
         let gets = config.and_then(|config| config.visible(reader));
         let own = gets.map(|gets| (gets.name(), gets.version()));
         let formal = config.and_then(|config| Some(("", config.formal.as_ref()?)));
         let gray = config.into_iter().flat_map(|config| &config.gray);
-        // Its own first: two versions may have the same text.
+        // Try the visible version first: two versions may have the same content.
         let mut all = own.into_iter().chain(formal).chain(gray.map(|(name, gray)| (&**name, &gray.version)));
         Holding {
             md5: self.md5.clone(),
@@ -84,7 +85,7 @@ mod tests {
     use crate::config::gray::tests::version;
     use crate::config::{Gray, GrayRule, Version};
 
-    /// Whose formal text, and that for 127.0.0.2, are of these bytes, each published at that date.
+    /// Builds a formal version and a beta for 127.0.0.2. Each byte is both the MD5 and the publication time.
     fn config(formal: u8, beta: Option<u8>) -> Config {
         let at = |byte: u8| Version { modified: Millis(byte.into()), ..version(byte) };
         let beta = beta.map(|byte| Gray { rule: GrayRule::beta("127.0.0.2").unwrap(), version: at(byte) });

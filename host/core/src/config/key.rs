@@ -1,4 +1,4 @@
-//! The name of a configuration.
+//! Configuration keys.
 
 use crate::ids::{PUBLIC, trimmed};
 use arcstr::ArcStr;
@@ -8,20 +8,20 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-/// Between the parts of a group key.
+/// Separates the parts of a group key.
 pub const GROUP_KEY_SEPARATOR: char = '+';
 
 /// Identity of a configuration: namespace, group and data id. Cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConfigKey {
-    /// the three, one behind the other: one place in memory to keep, to compare and to hash
+    /// The three parts concatenated, for a single allocation, comparison and hash.
     text: ArcStr,
-    /// where group and data id begin
+    /// Byte offsets of the group and the data id.
     group: usize,
     data_id: usize,
 }
 
-/// A key as it is stored, and as keys are sorted.
+/// Serialized form and sort order of a key.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Parts<'a> {
     #[serde(borrow)]
@@ -64,8 +64,7 @@ impl<'de> Deserialize<'de> for ConfigKey {
 }
 
 impl ConfigKey {
-    /// The configuration `data_id` of `group` in `namespace`, of which a blank one and `null` are the default one. Group and
-    /// data id are as they were given, but for blanks around them.
+    /// Creates a key. The parts are trimmed; an empty or `null` namespace means the default one.
     pub fn new(namespace: &str, group: &str, data_id: &str) -> Self {
         Self::of(canonical_namespace(namespace), trimmed(group), trimmed(data_id))
     }
@@ -98,7 +97,7 @@ impl ConfigKey {
         &self.text[self.data_id..]
     }
 
-    /// `dataId+group`, and the namespace behind it when one is given, as lists of listeners name it. Source: Nacos `GroupKey2`.
+    /// Returns `dataId+group[+namespace]`, as used in listener lists. Source: Nacos `GroupKey2`.
     pub fn group_key(&self, namespace: &str) -> String {
         let mut text = String::new();
         let parts = [self.data_id(), self.group(), namespace];
@@ -111,7 +110,7 @@ impl ConfigKey {
         text
     }
 
-    /// The one that [`ConfigKey::group_key`] wrote; none for another text.
+    /// Parses the output of [`ConfigKey::group_key`].
     pub fn of_group_key(text: &str) -> Option<Self> {
         let plain = |part: &str| part.replace("%2B", "+").replace("%25", "%");
         let mut parts = text.split(GROUP_KEY_SEPARATOR).map(plain);
@@ -121,7 +120,7 @@ impl ConfigKey {
     }
 }
 
-/// The one id of a namespace, however a client of whichever release writes the default one (C-003, C-004, C-005).
+/// Normalizes the spellings of the default namespace that client releases use (C-003, C-004, C-005).
 pub fn canonical_namespace(text: &str) -> &str {
     let text = trimmed(text);
     let is = |word: &str| text.eq_ignore_ascii_case(word);

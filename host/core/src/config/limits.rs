@@ -1,48 +1,49 @@
-//! What may be published. Source: Nacos `ParamUtils`, whose texts these are.
+//! Validation of published configurations. Limits and messages follow Nacos `ParamUtils`.
 
 use super::gray::parse_ip;
 use super::{Given, GrayRule, LONGEST_GRAY_TAG, LONGEST_TAG, LONGEST_TEXT, MOST_TAGS};
 use core::net::Ipv4Addr;
 
-/// Longest list of labels of a gray version, with its commas, UTF-16 units.
+/// Maximum length of a gray version's label list, including commas, in UTF-16 units.
 const LONGEST_LABELS: usize = 512;
-/// Longest list of addresses, and longest key of an encrypted text, UTF-16 units: every member keeps them in memory.
+/// Maximum length of an address list or an encrypted data key, in UTF-16 units. Every member keeps them in
+/// memory.
 const LONGEST_NOTE: usize = 65_535;
 
-/// What is wrong with a publication.
+/// Why a configuration cannot be published.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
-    /// nothing but white space
+    /// The content is only white space.
     #[error("content is blank : {0}")]
     Blank(String),
-    /// more bytes than there may be
+    /// More bytes than there may be.
     #[error("invalid content, over {0}")]
     Long(usize),
-    /// a tag of a gray version has other characters than letters, digits and `_-.:`
+    /// A tag of a gray version has other characters than letters, digits and `_-.:`.
     #[error("invalid tag : {0}")]
     Tag(String),
-    /// an entry of a beta list can match no client
+    /// An entry of a beta list can match no client.
     #[error(
         "invalid betaIps: {0:?} is not a client's IP address. List single addresses, without ports, ranges or host names"
     )]
     Address(String),
-    /// more tags than there may be
+    /// There are too many tags.
     #[error("too much config_tags, over {MOST_TAGS}")]
     ManyTags,
-    /// something is longer than it may be
+    /// A field is too long.
     #[error("too long {what}, over {most}")]
     TooLong {
-        /// what
+        /// Name of the field.
         what: &'static str,
-        /// UTF-16 units
+        /// Maximum length in UTF-16 units.
         most: usize,
     },
 }
 
-/// Whether `text` may be published with what is said of it.
+/// Validates content, metadata and gray rule before publishing.
 ///
 /// # Errors
-/// [`Unfit`], the first that is found.
+/// Returns the first violation.
 pub fn check(text: &str, given: &Given, gray: Option<&GrayRule>) -> Result<(), Unfit> {
     if text.trim().is_empty() {
         return Err(Unfit::Blank(text.chars().take(LONGEST_TAG).collect()));

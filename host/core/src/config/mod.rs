@@ -1,7 +1,8 @@
-//! Configurations: what is kept of them, which version a reader sees, and what a publication does to the rows.
+//! Configurations: stored records, version selection and write operations.
 //!
-//! A configuration has a formal version and up to [`MOST_GRAY`] gray ones, each for some readers. Its text is a row of its own,
-//! so that whoever lists, compares or listens never reads texts. Source: Nacos `ConfigInfo`, `ConfigOperationService`.
+//! A configuration has a formal version and up to [`MAX_GRAY_VERSIONS`] gray versions for selected clients.
+//! Content is stored in separate rows, so listing, comparing and listening never read it. Source: Nacos
+//! `ConfigInfo`, `ConfigOperationService`.
 
 mod act;
 mod gray;
@@ -30,13 +31,13 @@ pub use search::{Pattern, Search};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
 pub use visible::Visible;
 
-/// Gray versions of one configuration. Source: Nacos `nacos.config.gray.version.max.count`.
+/// Maximum number of gray versions per configuration. Source: Nacos `nacos.config.gray.version.max.count`.
 pub const MOST_GRAY: usize = 10;
 /// Maximum size of new content, in bytes of UTF-8. Source: Nacos `PropertyUtil`, `maxContent`.
 pub const LONGEST_TEXT: usize = 10 << 20;
-/// Tags of one configuration, and the longest. Source: Nacos `ParamUtils`.
+/// Maximum number of tags per configuration. Source: Nacos `ParamUtils`.
 pub const MOST_TAGS: usize = 5;
-/// See [`MOST_TAGS`].
+/// Maximum length of a tag. Source: Nacos `ParamUtils`.
 pub const LONGEST_TAG: usize = 64;
-/// Longest tag of a gray version. Source: Nacos `ParamUtils`.
+/// Maximum length of a gray version's tag. Source: Nacos `ParamUtils`.
 pub const LONGEST_GRAY_TAG: usize = 16;

@@ -1,7 +1,7 @@
-//! Quotas: how many configurations there may be, and how long. Source: Nacos `CapacityService`.
+//! Quotas on the number and size of configurations. Source: Nacos `CapacityService`.
 //!
-//! Nacos keeps a record of the cluster, of every group of the default namespace, and of every other namespace, and heeds them
-//! only where `isCapacityLimitCheck` is on. Here a quota counts once somebody has set it.
+//! Nacos has quotas for the cluster, each group of the default namespace and each other namespace, and
+//! enforces them only with `isCapacityLimitCheck`. Muster enforces a quota as soon as it is set.
 
 use super::ConfigKey;
 use crate::ids::PUBLIC;
@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a quota is for.
+/// The configurations that a quota covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Scope {
-    /// all configurations
+    /// All configurations.
     Cluster,
-    /// a group of the default namespace
+    /// A group of the default namespace.
     Group(String),
-    /// another namespace
+    /// Another namespace.
     Namespace(String),
 }
 
@@ -31,7 +31,7 @@ impl fmt::Display for Scope {
 }
 
 impl Scope {
-    /// The narrower of the two that `key` is in; the other one is [`Scope::Cluster`].
+    /// Returns the narrowest scope that contains `key`. [`QuotaScope::Cluster`] also applies.
     pub fn of(key: &ConfigKey) -> Self {
         match key.namespace() {
             PUBLIC => Self::Group(key.group().to_owned()),
@@ -40,43 +40,43 @@ impl Scope {
     }
 }
 
-/// Numbers that were set; 0 where none was.
+/// Limits of one scope; 0 means unset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
-    /// configurations
+    /// Maximum number of configurations.
     pub quota: u64,
-    /// bytes of one of them
+    /// Maximum content size in bytes.
     pub max_size: u64,
-    /// of aggregated configurations, which Nacos gave up: kept and shown, no more
+    /// For aggregated configurations, which Nacos dropped. Stored but not enforced.
     pub max_aggr_count: u64,
-    /// the same
+    /// Also stored but not enforced.
     pub max_aggr_size: u64,
 }
 
 /// Which quota a publication would exceed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Over {
-    /// so many configurations are there already
-    #[error("{scope} may have {most} configurations, and has them")]
+    /// The scope already has the maximum number of configurations.
+    #[error("{scope} has reached its quota of {most} configurations")]
     Many {
-        /// where
+        /// Scope of the quota.
         scope: Scope,
-        /// as many as there may be
+        /// Maximum number of configurations.
         most: u64,
     },
-    /// the text is longer than one may be
-    #[error("a configuration of {scope} may have {most} bytes, and this one has {bytes}")]
+    /// The content is too large.
+    #[error("content of {bytes} bytes exceeds the quota of {most} bytes per configuration in {scope}")]
     Long {
-        /// where
+        /// Scope of the quota.
         scope: Scope,
-        /// as many bytes as there may be
+        /// Maximum size in bytes.
         most: u64,
-        /// as many as there are
+        /// Actual size in bytes.
         bytes: u64,
     },
 }
 
-/// The quotas that were set, and how much there is of what they are for.
+/// Configured quotas and current usage.
 #[derive(Debug, Default)]
 pub struct Quotas {
     set: BTreeMap<Scope, Quota>,
@@ -87,7 +87,7 @@ pub struct Quotas {
 }
 
 impl Quotas {
-    /// That of `scope` was set, or taken back.
+    /// Sets or removes the quota of `scope`.
     pub fn set(&mut self, scope: Scope, quota: Option<Quota>) {
         match quota {
             Some(quota) => drop(self.set.insert(scope, quota)),
@@ -95,7 +95,7 @@ impl Quotas {
         }
     }
 
-    /// There is `key` from now on, or no more.
+    /// Records that `key` was created or deleted.
     pub fn count(&mut self, key: &ConfigKey, is_there: bool) {
         self.reserved.remove(key);
         for scope in [Scope::Cluster, Scope::of(key)] {
@@ -107,7 +107,7 @@ impl Quotas {
         }
     }
 
-    /// What was set for `scope`, and how many configurations it has.
+    /// Returns the quota and the number of configurations of `scope`.
     pub fn of(&self, scope: &Scope) -> (Quota, usize) {
         (self.set.get(scope).copied().unwrap_or_default(), self.usage.get(scope).copied().unwrap_or_default())
     }
@@ -135,10 +135,10 @@ impl Quotas {
         self.reserved.keys().filter(|other| *other != key && is_inside(other)).count()
     }
 
-    /// Whether a text of so many bytes may be published as `key`.
+    /// Checks whether content of `bytes` bytes may be published as `key`.
     ///
     /// # Errors
-    /// [`Over`]
+    /// Returns the first exceeded quota.
     pub fn check(&self, key: &ConfigKey, is_new: bool, bytes: u64) -> Result<(), Over> {
         if self.set.is_empty() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What is kept of a configuration, of its past, and of a namespace.
+//! Stored records of configurations, their history, and namespaces.
 
 use super::{ConfigKey, GrayRule, MOST_TAGS};
 use crate::time::Millis;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-/// The MD5 of a text: what clients compare. It protects nothing.
+/// MD5 of the content, which clients compare to detect changes. Not used for security.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Md5(pub [u8; 16]);
 
@@ -27,9 +27,9 @@ impl fmt::Debug for Md5 {
     }
 }
 
-/// It is something else than 32 hexadecimal digits.
+/// Error for a string that is not 32 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("an MD5 has 32 hexadecimal digits")]
+#[error("an MD5 must be 32 hexadecimal digits")]
 pub struct NoMd5;
 
 impl FromStr for Md5 {
@@ -52,11 +52,11 @@ impl<'de> Deserialize<'de> for Md5 {
     }
 }
 
-/// What a text is written in. Source: Nacos `ConfigType`.
+/// Content format. Source: Nacos `ConfigType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// anything
+    /// Plain text.
     #[default]
     Text,
     /// `key=value` lines
@@ -71,12 +71,12 @@ pub enum Kind {
     Html,
     /// TOML
     Toml,
-    /// not said, by clients that say that
+    /// Explicitly unspecified by the client.
     Unset,
 }
 
 impl Kind {
-    /// All of them.
+    /// All types.
     pub const ALL: [Self; 8] = [
         Self::Text,
         Self::Properties,
@@ -88,12 +88,12 @@ impl Kind {
         Self::Unset,
     ];
 
-    /// The type that `word` names exactly; none for any other word (C-017).
+    /// Parses an exact type name (C-017).
     pub fn of(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.word() == word)
     }
 
-    /// The type that the ending of a data id says; none where it says nothing.
+    /// Infers the type from the extension of a data id.
     pub fn of_name(data_id: &str) -> Option<Self> {
         let (_, ending) = data_id.rsplit_once('.')?;
         match ending.to_ascii_lowercase().as_str() {
@@ -104,7 +104,7 @@ impl Kind {
         }
     }
 
-    /// Nacos's word for it.
+    /// Returns the name that Nacos uses.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Text => "text",
@@ -119,42 +119,42 @@ impl Kind {
     }
 }
 
-/// A version: everything but its text.
+/// A version of a configuration, without its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Version {
-    /// of the UTF-8 bytes of the text
+    /// MD5 of the UTF-8 content.
     pub md5: Md5,
-    /// bytes of the text
+    /// Content size in bytes.
     pub size: u64,
-    /// what it is written in
+    /// Content format.
     pub kind: Kind,
-    /// when it was published, since the Unix epoch
+    /// When it was published, since the Unix epoch.
     pub modified: Millis,
-    /// the application it is for
+    /// Owning application.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub app: Box<str>,
-    /// the key of an encrypted text, as its publisher sent it
+    /// Data key of encrypted content, as sent by the publisher.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub encrypted_key: Box<str>,
-    /// who published it, as far as that was said
+    /// Publisher, if provided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<Box<str>>,
-    /// from which address
+    /// Publisher's address.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub ip: Box<str>,
-    /// what few configurations have
+    /// Rarely used fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<Box<Notes>>,
 }
 
-/// What people write beside a text.
+/// Optional descriptive fields of a configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Notes {
-    /// words to find it by
+    /// Tags for searching.
     pub tags: Vec<Box<str>>,
-    /// what it is
+    /// Free-form description.
     pub description: Option<Box<str>>,
     /// `use` of Nacos's API
     pub usage: Option<Box<str>>,
@@ -171,37 +171,37 @@ impl Version {
     }
 }
 
-/// What a publication says of the text. None keeps what was there, where the field says so.
+/// Metadata supplied when publishing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct Given {
-    /// none keeps the type that it had, and makes a new one text
+    /// `None` keeps the current type; a new configuration defaults to text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<Kind>,
-    /// none keeps it (C-018)
+    /// `None` keeps the current application (C-018).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<Box<str>>,
-    /// none keeps them (C-019)
+    /// `None` keeps the current tags (C-019).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<Box<str>>>,
-    /// replaced each time, also by none (C-020)
+    /// Always replaced; `None` clears it (C-020).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
-    /// replaced each time
+    /// Replaced each time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Box<str>>,
-    /// replaced each time
+    /// Replaced each time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<Box<str>>,
-    /// replaced each time
+    /// Replaced each time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schema: Option<Box<str>>,
-    /// the key of an encrypted text
+    /// Data key of encrypted content.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub encrypted_key: Box<str>,
 }
 
-/// The words of a list with commas, as tags are given.
+/// Splits a comma-separated list, trimming items and dropping empty ones.
 pub fn listed(text: &str) -> Vec<Box<str>> {
     words(text).collect()
 }
@@ -215,45 +215,46 @@ fn words(text: &str) -> impl Iterator<Item = Box<str>> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(Into::into)
 }
 
-/// A version for some readers.
+/// A version for the clients that match a rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gray {
-    /// whom it is for
+    /// Selects the clients.
     pub rule: GrayRule,
-    /// what it is
+    /// Free-form description.
     pub version: Version,
 }
 
-/// A configuration: everything but its texts.
+/// A configuration, without its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
-    /// what Nacos's API calls it by
+    /// Numeric id in the Nacos API.
     pub id: u64,
-    /// when it was first published, since the Unix epoch
+    /// When it was first published, since the Unix epoch.
     pub created: Millis,
-    /// the version for everybody who has none of his own
+    /// The version for clients that match no gray rule.
     pub formal: Option<Version>,
-    /// those for some readers, by name
+    /// Gray versions by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gray: BTreeMap<Box<str>, Gray>,
-    /// numbers of the records of its past that were [`Appended`] since the last one under its name, oldest first
+    /// Ids of the [`AppendedHistory`] records written since the last record stored under this configuration's
+    /// key, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub appended: Vec<u64>,
 }
 
-/// What was done to a configuration. Source: Nacos `HistoryConfigInfoPersistService`.
+/// The operation in a history record. Source: Nacos `HistoryConfigInfoPersistService`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
-    /// it was new; the record has the new text (C-047)
+    /// Created; the record has the new content (C-047).
     Insert,
-    /// it was there; the record has the text before
+    /// Updated; the record has the previous content.
     Update,
-    /// it was removed; the record has the text that it had
+    /// Deleted; the record has the last content.
     Delete,
 }
 
 impl Operation {
-    /// Nacos's letter for it.
+    /// Returns Nacos's one-letter code.
     pub const fn letter(self) -> &'static str {
         match self {
             Self::Insert => "I",
@@ -263,80 +264,80 @@ impl Operation {
     }
 }
 
-/// A change of the past: everything but its text.
+/// A history record, without its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Past {
-    /// of the configuration
+    /// Id of the configuration.
     pub id: u64,
-    /// what was done
+    /// Type of change.
     pub operation: Operation,
-    /// when, since the Unix epoch
+    /// Time since the Unix epoch.
     pub at: Millis,
-    /// by whom, as far as that was said
+    /// User name, if provided.
     pub user: Option<Box<str>>,
-    /// from which address
+    /// Source address.
     pub ip: Box<str>,
-    /// the version whose text is kept
+    /// The version whose content is recorded.
     pub version: Version,
-    /// of a gray version: its name and rule
+    /// Name and rule, for a gray version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gray: Option<(Box<str>, GrayRule)>,
-    /// what [`Config::appended`] was before this record; some of them may be forgotten
+    /// Value of [`Config::appended`] before this record. Some of these may have been pruned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub appended: Vec<u64>,
 }
 
-/// A record of the past that is kept under its number alone, instead of a [`PastPlace`].
+/// A history record stored only under its id, in place of a [`HistoryLocator`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Appended {
-    /// whose it is
+    /// The configuration it belongs to.
     pub key: ConfigKey,
-    /// the record
+    /// The record.
     pub past: Past,
 }
 
-/// Where a record of the past is found, in the order in which they were written.
+/// Locates a history record in the index by write order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastPlace {
-    /// whose it is
+    /// The configuration it belongs to.
     pub key: ConfigKey,
-    /// when it was written, since the Unix epoch
+    /// When it was written, since the Unix epoch.
     pub at: Millis,
-    /// bytes of its text
+    /// Content size in bytes.
     pub bytes: u64,
 }
 
-/// Numbers that all members count alike.
+/// Replicated counters of the configuration store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct Counters {
-    /// the last id that was given out, to a configuration or a record of the past
+    /// Last id allocated to a configuration or history record.
     pub last: u64,
-    /// bytes of the texts of the past
+    /// Total size of the content in the history.
     pub past_bytes: u64,
-    /// whether records may be [`Appended`]
+    /// Whether records may be stored as [`AppendedHistory`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub appends: bool,
-    /// when the first of the records was written, since the Unix epoch, where that is known
+    /// Time of the oldest record since the Unix epoch, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest: Option<Millis>,
 }
 
-/// How much of the past is kept. Said by whoever writes, so that all members forget alike.
+/// History retention limits. Part of each command, so that all members prune identically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keep {
-    /// what is older goes
+    /// Older records are pruned.
     pub since: Millis,
-    /// bytes of texts; when there are more, the oldest go
+    /// Maximum total content size. The oldest records are pruned first.
     pub bytes: u64,
 }
 
 /// A namespace that was declared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Namespace {
-    /// the name it is shown under
+    /// Display name.
     pub name: Box<str>,
-    /// what it is for
+    /// Free-form description.
     pub description: Option<Box<str>>,
 }
 

@@ -1,18 +1,18 @@
-//! Finding configurations.
+//! Configuration search.
 
 use super::{Config, ConfigKey, Kind};
 
-/// What a part of a name has to be. Source: Nacos `ConfigInfoPersistService.findConfigInfoLike4Page`.
+/// Pattern for one part of a key. Source: Nacos `ConfigInfoPersistService.findConfigInfoLike4Page`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pattern(Vec<String>);
 
 impl Pattern {
-    /// Exactly `text`; anything when it is blank (C-038).
+    /// Matches exactly `text`, or anything if it is empty (C-038).
     pub fn exact(text: &str) -> Self {
         Self(if text.is_empty() { Vec::new() } else { vec![text.to_owned()] })
     }
 
-    /// `text`, in which each `*` stands for anything (C-037); anything when it is blank.
+    /// Matches `text` with `*` as a wildcard (C-037), or anything if it is empty.
     pub fn wild(text: &str) -> Self {
         let Some((first, rest)) = text.split_once('*') else { return Self::exact(text) };
         let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
@@ -26,7 +26,7 @@ impl Pattern {
         self.0.iter().all(String::is_empty)
     }
 
-    /// Whether `text` is like that. Time is that of its length and the pattern's.
+    /// Returns whether `text` matches, in time linear in the text and the pattern.
     pub fn matches(&self, text: &str) -> bool {
         let Some((first, rest)) = self.0.split_first() else { return true };
         let Some((last, middle)) = rest.split_last() else { return text == first };
@@ -39,20 +39,20 @@ impl Pattern {
     }
 }
 
-/// Which configurations are wanted. All of it has to hold.
+/// Search criteria, all of which must match.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
-    /// id of the namespace
+    /// Id of the namespace.
     pub namespace: String,
-    /// the data id
+    /// The data id.
     pub data_id: Pattern,
-    /// the group
+    /// The group.
     pub group: Pattern,
-    /// the application; any when it is blank
+    /// Application name; empty matches all.
     pub app: String,
-    /// any of these; any at all when there are none (C-040)
+    /// Matches any of these tags; empty matches all (C-040).
     pub tags: Vec<String>,
-    /// any of these; any at all when there are none
+    /// Matches any of these types; empty matches all.
     pub kinds: Vec<Kind>,
 }
 
@@ -66,7 +66,7 @@ impl Search {
             && self.kinds.is_empty()
     }
 
-    /// Whether it wants this one. Those without a formal version are in no list.
+    /// Returns whether the configuration matches. One without a formal version never does.
     pub fn wants(&self, key: &ConfigKey, config: &Config) -> bool {
         let Some(formal) = &config.formal else { return false };
         key.namespace() == self.namespace

@@ -1,43 +1,43 @@
-//! Whether a text is held against its type before it is published.
+//! Rules for checking the syntax of content before it is published.
 
 use super::{ConfigKey, Pattern};
 
-/// What becomes of a text that cannot be read.
+/// How to handle content with a syntax error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SyntaxCheck {
-    /// nobody looks
+    /// Do not check.
     Off,
-    /// it is taken, and whoever published it is told
+    /// Accept it and warn the publisher.
     #[default]
     Warn,
-    /// it is refused
+    /// Reject it.
     Refuse,
 }
 
-/// What counts for some configurations; what is left out fits all.
+/// Selects the check for matching configurations. Omitted patterns match everything.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyntaxRule {
-    /// namespace id; `*` stands for anything
+    /// Namespace id pattern.
     pub namespace: Pattern,
-    /// the same
+    /// Group pattern.
     pub group: Pattern,
-    /// the same
+    /// Data id pattern.
     pub data_id: Pattern,
-    /// what becomes of a text that cannot be read
+    /// The check to apply.
     pub check: SyntaxCheck,
 }
 
-/// Which check counts for which configuration.
+/// Maps configurations to syntax checks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyntaxRules {
-    /// the first that fits counts
+    /// The first matching rule wins.
     pub rules: Vec<SyntaxRule>,
-    /// for all others
+    /// Applies if no rule matches.
     pub otherwise: SyntaxCheck,
 }
 
 impl SyntaxRules {
-    /// What counts for `key`.
+    /// Returns the check for `key`.
     pub fn of(&self, key: &ConfigKey) -> SyntaxCheck {
         let fits = |rule: &&SyntaxRule| {
             rule.namespace.matches(key.namespace())

@@ -2,12 +2,12 @@
 
 use super::{Config, Gray, Reader, Version};
 
-/// What a reader sees.
+/// The version that a client sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visible<'a> {
-    /// the formal version
+    /// The formal version.
     Formal(&'a Version),
-    /// a version of its own, by name
+    /// A gray version, with its name.
     Gray(&'a str, &'a Gray),
 }
 

@@ -13,7 +13,7 @@ fn profile() -> Profile {
     Rules::default().resolve(&Switches::default(), &ServiceKey::new("", "", "s"), "DEFAULT", "TCP")
 }
 
-/// An instance under check, as the schedule sees it.
+/// An instance as the check scheduler tracks it.
 struct Checked {
     counts: Counts,
     damping: Damping,

@@ -1,11 +1,11 @@
-//! What request and grant come to together, as operators are shown it.
+//! The intersection of requested and granted hosts, for display to operators.
 
 use super::{HostRule, Place, special};
 use ipnet::IpNet;
 
-/// Every place that both sides allow, with the ports that both allow.
+/// Returns the hosts and ports that both sides allow.
 ///
-/// A name on one side and a network on the other is the name as long as it stands for an address within the network.
+/// A name intersected with a network applies only while it resolves to an address in that network.
 pub fn in_force(requested: &[HostRule], granted: &[HostRule]) -> Vec<String> {
     let pairs = requested.iter().flat_map(|one| granted.iter().map(move |other| (one, other)));
     let mut all: Vec<String> = pairs.filter_map(|(one, other)| both(one, other)).collect();
@@ -34,7 +34,7 @@ fn both(one: &HostRule, other: &HostRule) -> Option<String> {
     }
 }
 
-/// The narrower one, unless it is a special place that the other does not name.
+/// Returns the narrower network, unless it is restricted and the wider one does not list it explicitly.
 fn overlap(one: &IpNet, other: &IpNet) -> Option<IpNet> {
     let narrow = if one.contains(other) {
         other
@@ -47,12 +47,11 @@ fn overlap(one: &IpNet, other: &IpNet) -> Option<IpNet> {
     is_named.then_some(*narrow)
 }
 
-/// Whether a name may lead into this network.
 fn named(net: &IpNet) -> bool {
     place_of(net).is_none()
 }
 
-/// The special place that the whole network lies in.
+/// Returns the restricted network that contains all of `net`.
 fn place_of(net: &IpNet) -> Option<IpNet> {
     special(net.addr()).filter(|special| special.contains(net))
 }

@@ -1,7 +1,7 @@
-//! Active checks: when they start, with which numbers, what their results change.
+//! Scheduling of health checks and handling of their results.
 //!
-//! Persistent instances are checked unless their cluster says otherwise, ephemeral ones where their cluster has a checker of its
-//! own: what it finds lies over what their clients say, and goes when they go.
+//! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
+//! if their service cluster has its own checker; the result is an overlay on what the client registered.
 
 use super::probe::{Due, Report};
 use super::registry::Publication;
@@ -18,12 +18,11 @@ use crate::targets::OffLimits;
 use crate::time::Millis;
 use std::sync::Arc;
 
-/// How much longer than a check the answers of other members are waited for, in milliseconds. Afterwards they may be
-/// asked again.
+/// Time beyond the check timeout to wait for second opinions. Afterwards they may be requested again.
 const OPINIONS_MOST: Millis = Millis::from_secs(10);
 
 impl Naming {
-    /// A new instance that is checked: first after 2 to 7 s, biased to the low end (N287).
+    /// Adds a check target. Its first probe is after 2 to 7 s, biased to the low end (N287).
     pub(super) fn add_target(
         &mut self,
         now: Millis,
@@ -40,8 +39,8 @@ impl Naming {
         id
     }
 
-    /// Has what a client publishes checked where its cluster has a checker, and no longer where it has none. Several instances of
-    /// one registration are not checked.
+    /// Adds or removes the target of a publication, depending on whether its service cluster has a checker.
+    /// Batch registrations are not checked.
     pub(super) fn aim(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let Some(publication) = self.registry.publication(client, service) else { return };
         let (target, count) = (publication.target, publication.instances.len());
@@ -66,7 +65,7 @@ impl Naming {
                 if is_ours {
                     self.show_warning(service, &instance, None);
                     if !self.is_healthy(service, &instance) {
-                        self.turn(service.clone(), &instance, true, "it is not checked any more");
+                        self.turn(service.clone(), &instance, true, "health check was disabled");
                     }
                 }
             }
@@ -74,14 +73,14 @@ impl Naming {
         }
     }
 
-    /// The same for all ephemeral instances of a service, whose settings have changed.
+    /// Updates the targets of all ephemeral instances of a service after its settings changed.
     pub(super) fn aim_all(&mut self, now: Millis, service: &ServiceKey) {
         let Some(known) = self.registry.services.get(service).filter(|known| known.ephemeral) else { return };
         let clients: Vec<ClientId> = known.sorted().map(|(client, _)| client.clone()).collect();
         clients.iter().for_each(|client| self.aim(now, client, service));
     }
 
-    /// What checks have found of an instance so far.
+    /// Returns the instance's health according to checks.
     fn is_healthy(&self, service: &ServiceKey, instance: &Instance) -> bool {
         if !instance.ephemeral {
             return instance.healthy;
@@ -90,7 +89,7 @@ impl Naming {
         !overlays.and_then(|all| all.get(&instance.metadata_id())).is_some_and(Overlay::is_failed)
     }
 
-    /// Has all members know what a check has found.
+    /// Queues a health transition for replication.
     fn turn(&mut self, service: ServiceKey, instance: &Instance, healthy: bool, why: &str) {
         let turned = audit::turned(&service, &instance.address(), healthy, why);
         if instance.ephemeral {
@@ -112,7 +111,7 @@ impl Naming {
         }
     }
 
-    /// A target's time has come. Its next time is set now, from the start of this run, not from its end.
+    /// Handles a target's timer. The next probe is scheduled from the start of this one.
     pub(super) fn probe_due(&mut self, now: Millis, id: TargetId) {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.check(&service, &instance.cluster);
@@ -122,7 +121,7 @@ impl Naming {
             if check.checker.is_none() && self.checks_here(id) {
                 self.show_warning(&service, &instance, None);
             }
-            // A warning that is shown, or that a running check may bring, has yet to be taken back.
+            // A warning that is shown, or that a running probe may return, still has to be cleared.
             let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
             if is_off && !is_running && !self.shows_warning(&service, &instance) {
                 return self.rest(id, service);
@@ -136,7 +135,7 @@ impl Naming {
         }
     }
 
-    /// Starts what waited for room.
+    /// Starts probes that were queued behind a concurrency limit.
     pub(super) fn start_waiting(&mut self, now: Millis) {
         while let Some(id) = self.probes.next_waiting() {
             let Some((instance, service)) = self.instance_of(id) else { continue };
@@ -160,7 +159,7 @@ impl Naming {
         }
     }
 
-    /// Takes in how a check ended. A turn leaves as a proposal and comes back as a committed change.
+    /// Handles the result of a probe. A health transition is proposed, and takes effect once committed.
     pub fn probed(&mut self, now: Millis, id: TargetId, report: Report) {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.check(&service, &instance.cluster);
@@ -174,7 +173,7 @@ impl Naming {
             let others = if healthy { Vec::new() } else { self.whom_to_ask(id, &check) };
             if others.is_empty() {
                 let address = instance.address();
-                tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "health turned");
+                tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
                 self.turn(
                     service,
                     &instance,
@@ -189,13 +188,13 @@ impl Naming {
         self.start_waiting(now);
     }
 
-    /// Other members that are to look at a target before it is called unhealthy.
+    /// Returns the members that must probe a target before it is marked unhealthy.
     fn whom_to_ask(&self, id: TargetId, check: &Check) -> Vec<NodeId> {
         let wanted = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
         self.probes.get(id).map(|probe| self.others_for(&probe.client, wanted)).unwrap_or_default()
     }
 
-    /// Takes in what the members found that were asked of a target; those who did not answer could not tell.
+    /// Handles the second opinions on a target. A member that did not respond counts as inconclusive.
     pub fn opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
         let confirmed = health::confirmed(outcomes);
         if !self.probes.answered(id, confirmed) {
@@ -204,29 +203,29 @@ impl Naming {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let address = instance.address();
         if !confirmed {
-            tracing::info!(%service, address, ?outcomes, "it fails here and not at other members: it stays healthy");
+            tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; instance stays healthy");
         } else if self.is_healthy(&service, &instance) && self.checks_run(&service) && self.checks_here(id) {
-            tracing::info!(%service, address, healthy = false, ?outcomes, "health turned, as others confirm");
-            self.turn(service, &instance, false, "it fails here and at other members");
+            tracing::info!(%service, address, healthy = false, ?outcomes, "instance health changed, confirmed by other members");
+            self.turn(service, &instance, false, "failure confirmed by other members");
         }
     }
 
-    /// Where the numbers of a check come from.
+    /// Returns the check parameters and the origin of each.
     pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (Profile, Vec<Origin>) {
         let settings = self.cluster_settings(service, cluster);
         self.options.rules.explain(&self.switches, service, cluster, &settings.checker.kind)
     }
 
-    /// Whether health may be set by hand: only where nothing checks (`NONE` stored).
+    /// Returns whether health may be set manually, which requires the checker `NONE`.
     pub fn health_is_manual(&self, service: &ServiceKey, cluster: &str) -> bool {
         self.cluster_settings(service, cluster).checker.kind == NO_CHECKER
     }
 
-    /// Whether a persistent instance at `host` may come into this cluster: nobody dials it, or this node may. What a name
-    /// stands for is judged at each check.
+    /// Checks that a persistent instance at `host` is either not probed or an allowed target. Host names are
+    /// resolved and checked at each probe.
     ///
     /// # Errors
-    /// [`OffLimits`]
+    /// Returns [`OffLimits`] if the target is denied.
     pub fn admit_target(&self, service: &ServiceKey, cluster: &str, host: &str) -> Result<(), OffLimits> {
         if self.health_is_manual(service, cluster) {
             return Ok(());
@@ -234,11 +233,11 @@ impl Naming {
         self.options.targets.judge_host(host)
     }
 
-    /// Whether a cluster may get these settings: they do not begin checks of an instance that this node may not dial. One
-    /// that is there although it was to be checked before is dialled by nobody, and stands in nobody's way.
+    /// Checks that new settings do not start probing a denied target. A denied instance that already had a
+    /// checker is never probed, and does not block the change.
     ///
     /// # Errors
-    /// [`OffLimits`]
+    /// Returns [`OffLimits`] if a target is denied.
     pub fn admit_checker(
         &self,
         service: &ServiceKey,
@@ -261,8 +260,8 @@ impl Naming {
             || self.switches.health_check_white_list.contains(&service.grouped())
     }
 
-    /// Whether this node is the one that checks the target. Every node keeps its time, so that the checks of a
-    /// member that is gone are spread over the interval when others take over.
+    /// Returns whether this node probes the target. Every node runs the timers, so that probes stay spread
+    /// over the interval after a takeover.
     fn checks_here(&self, id: TargetId) -> bool {
         self.probes.get(id).is_some_and(|probe| self.checks(&probe.client))
     }
@@ -287,7 +286,7 @@ impl Naming {
         stored.cloned().unwrap_or_default()
     }
 
-    /// How a cluster is checked; resolved once and kept until its settings or the switches change.
+    /// Returns the check of a service cluster, cached until its settings or the switches change.
     fn check(&mut self, service: &ServiceKey, cluster: &str) -> Arc<Check> {
         if let Some(check) = self.checks.get(service).and_then(|all| all.get(cluster)) {
             return check.clone();
@@ -321,7 +320,7 @@ fn job(id: TargetId, instance: &Instance, service: &ServiceKey, check: &Check) -
     })
 }
 
-/// `part` (0 to 1) of an interval, in milliseconds.
+/// Returns `fraction` (0 to 1) of an interval, in milliseconds.
 fn share(interval: Millis, part: f64) -> u64 {
     #[allow(
         clippy::cast_precision_loss,

@@ -1,32 +1,34 @@
-//! The next list of a service: the last one, with each change as it happens. A change costs the same in a service of any size,
-//! whatever overlays it has; only what cannot be told from the change alone makes the list anew.
+//! Incremental construction of a service's next instance list.
+//!
+//! A change costs the same in a service of any size, with any overlays. The list is rebuilt only when the
+//! change alone does not determine the result.
 
 use super::instances::Instances;
 use crate::instance::{Instance, Overlay};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Those of a service, by [`Instance::metadata_id`].
+/// A service's overlays, by [`Instance::metadata_id`].
 pub(super) type Overlays = BTreeMap<String, Overlay>;
 
-/// `instance` as readers see it.
+/// Returns `instance` with its overlay applied.
 pub(super) fn seen(overlays: Option<&Overlays>, instance: &Arc<Instance>) -> Arc<Instance> {
     let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
     overlay.map_or_else(|| instance.clone(), |overlay| Arc::new(overlay.apply(instance)))
 }
 
-/// See the module.
+/// The last published list with the changes since then.
 #[derive(Debug)]
 pub(super) struct Draft {
     pub instances: Instances,
-    /// Places where several clients have an instance, and only that of one is shown: a change of either may show the other one.
+    /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
     pub contested: Instances,
-    /// overlays whose instance came (true) or went since the last snapshot
+    /// Overlays whose instance was added (`true`) or removed since the last snapshot.
     pub moved: BTreeMap<String, bool>,
 }
 
 impl Draft {
-    /// Of all that is published, in order of precedence.
+    /// Builds a draft from all published instances, in order of precedence.
     pub(super) fn of<'a>(
         published: impl Iterator<Item = &'a Arc<Instance>>,
         overlays: Option<&Overlays>,
@@ -35,12 +37,13 @@ impl Draft {
         Self { instances, contested, moved: BTreeMap::new() }
     }
 
-    /// Whether another client publishes one of `instances`, too.
+    /// Returns whether another client also publishes one of `instances`.
     pub(super) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
         instances.iter().any(|one| self.contested.get(one.place()).is_some())
     }
 
-    /// A client has `new` in place of `gone`. False where others have to be looked at, too: the draft is of no use then.
+    /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
+    /// rebuilt.
     pub(super) fn follow(
         &mut self,
         gone: &[Arc<Instance>],

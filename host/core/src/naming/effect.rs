@@ -1,4 +1,4 @@
-//! Everything the shell may be asked to do.
+//! Effects that the naming state asks its executor to perform.
 
 use crate::access::Login;
 use crate::audit::Altered;
@@ -15,95 +15,96 @@ use arcstr::ArcStr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// Who wants to hear of a service.
+/// A client's subscription to a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
-    /// the subscriber
+    /// The subscriber.
     pub client: ClientId,
-    /// the service
+    /// The service.
     pub service: ServiceKey,
-    /// where pushes go, and what is shown to operators
+    /// Destination of pushes; also shown to operators.
     pub ip: ArcStr,
-    /// UDP port; 0 for connections
+    /// UDP port, or 0 for a connection.
     pub port: u16,
-    /// comma list of the clusters wanted; blank means all
+    /// Comma-separated service clusters; empty means all.
     pub clusters: ArcStr,
-    /// user agent
+    /// User agent.
     pub agent: ArcStr,
-    /// application name
+    /// Application name.
     pub app: ArcStr,
     /// The login that a UDP subscriber last polled with. A connection keeps its own.
     pub login: Option<Arc<Login>>,
 }
 
-/// A target of active checks; stays valid while its instance is registered.
+/// Identifies a health-check target while its instance is registered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TargetId {
     pub(crate) index: u32,
-    /// never 0, so that a target that may be missing takes no more
+    /// Non-zero, so that `Option<TargetId>` is no larger.
     pub(crate) generation: NonZeroU32,
 }
 
-/// One check to run.
+/// A probe to run.
 #[derive(Clone, Debug)]
 pub struct ProbeJob {
-    /// given back with the result
+    /// Returned with the result.
     pub id: TargetId,
-    /// what to look at
+    /// The instance to probe.
     pub target: Arc<Target>,
-    /// by which checker, told what
+    /// The checker and its settings.
     pub checker: Arc<CheckerSettings>,
-    /// longest time
+    /// Timeout of the probe.
     pub timeout: Millis,
     /// Delay between the time the check was due and its start.
     pub lateness: Millis,
 }
 
-/// What the shell does after a step; carries everything needed, so that nothing is asked back.
+/// An action to perform after a step. It carries all that the executor needs, so executors never call back.
 #[derive(Debug)]
 pub enum Effect {
-    /// readers see this from now on
+    /// Publish a snapshot to readers.
     Publish(Arc<ServiceSnapshot>),
-    /// the service is gone
+    /// Remove a service's snapshot.
     Unpublish(ServiceKey),
-    /// send the service to these
+    /// Push a service to subscribers.
     Push {
-        /// when the first of the changes was that it tells of
+        /// Time of the earliest change in this push.
         since: Millis,
-        /// its newest state
+        /// The latest state.
         snapshot: Arc<ServiceSnapshot>,
-        /// who
+        /// The recipients.
         to: Vec<Arc<Subscription>>,
     },
-    /// run a check
+    /// Run a probe.
     Probe(Box<ProbeJob>),
-    /// have other members run a check, too; what they find comes back by [`Naming::opinions`](crate::naming::Naming)
+    /// Have other members probe a target, and pass the results to
+    /// [`Naming::receive_opinions`](crate::naming::Naming).
     Ask {
-        /// which
+        /// The probe.
         job: Box<ProbeJob>,
-        /// whom
+        /// The members to ask.
         members: Vec<NodeId>,
     },
-    /// all members tell push filters this of subscribers
+    /// The cluster-wide subscriber labels changed.
     Labels(Labels),
-    /// write durably; the outcome comes back as committed changes
+    /// Propose a durable write. The outcome arrives as committed changes.
     Propose {
-        /// what
+        /// The write.
         command: Command,
-        /// whose health turns by it, for the record; none where it is about something else
+        /// Health transitions that it causes, for the health log.
         turned: Vec<Altered>,
     },
-    /// tell another node; whether it arrives is not certain
+    /// Send a message to another member, best effort.
     Send {
-        /// which
+        /// The recipient.
         to: NodeId,
-        /// what
+        /// The message.
         message: Box<Message>,
     },
-    /// the first load is over: this node may serve
+    /// The initial load has finished, so this node may serve.
     Loaded,
-    /// readers see these switches from now on
+    /// Publish new switches to readers.
     Switches(Arc<Switches>),
-    /// the members have agreed on something about a plugin
+    /// The cluster's desired state of a plugin changed.
     Plugin(PluginKind, String, Box<Wanted>),
 }

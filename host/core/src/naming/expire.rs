@@ -1,4 +1,4 @@
-//! What silence leads to: unhealthy, removed, forgotten.
+//! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
 use super::distro::Word;
 use super::registry::{Alarm, Client, Pulse};
@@ -10,34 +10,33 @@ use crate::persist::{Command, RowKey};
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
 
-/// A client without publications is forgotten after this silence, in milliseconds.
-/// Source: Nacos `EphemeralIpPortClientManager` (the delete timeout).
+/// Idle time after which a client without publications is removed. Source: Nacos
+/// `EphemeralIpPortClientManager` (the delete timeout).
 const IDLE_SUBSCRIBER: Millis = DELETE_TIMEOUT;
-/// Any ip:port client is forgotten after this silence, in milliseconds.
-/// Source: Nacos `nacos.naming.client.expired.time`.
+/// Idle time after which any HTTP client is removed. Source: Nacos `nacos.naming.client.expired.time`.
 const IDLE_PUBLISHER: Millis = Millis::from_secs(180);
-/// How often expired metadata is looked for, in milliseconds.
-/// Source: Nacos `nacos.naming.clean.expired-metadata.interval`.
+/// Interval of the scan for expired metadata. Source: Nacos `nacos.naming.clean.expired-metadata.interval`.
 const SWEEP: Millis = Millis::from_secs(5);
-/// The first look for empty services comes this part of an interval after the first service (Nacos: 30 of 60 s).
+/// The first scan for empty services runs this fraction of an interval after the first service appears
+/// (Nacos: 30 of 60 s).
 const FIRST_CLEAN_DIVISOR: u64 = 2;
 
-/// Returns the silences at which the other members are asked about a client that times out after `limit`. The first leaves
-/// time for a slow answer, the second catches a late heartbeat.
+/// Returns the silences at which other members are queried about a client that times out after `limit`. The
+/// first leaves time for a slow response, the second catches a late heartbeat.
 fn inquiry_points(limit: Millis) -> [Millis; 2] {
     let limit = limit.min(IDLE_PUBLISHER).0;
     [Millis(limit - limit / 3), Millis(limit - limit / 10)]
 }
 
 impl Naming {
-    /// Notes that an ip:port client spoke; the first word starts its idle timer.
+    /// Records activity of an HTTP client, and starts its idle timer if it is new.
     pub(super) fn see(&mut self, now: Millis, id: &ClientId) {
         let (client, new) = self.registry.client(now, id);
         client.hear(now);
         self.watch_new(now, id, new);
     }
 
-    /// The client is made if it is new, with its idle timer.
+    /// Creates the client with its idle timer, if it is new.
     pub(super) fn arm_idle(&mut self, now: Millis, id: &ClientId) {
         let (_, new) = self.registry.client(now, id);
         self.watch_new(now, id, new);
@@ -49,8 +48,8 @@ impl Naming {
         }
     }
 
-    /// Looks at `due` whether the client is silent. A timer that it had before counts no more: who left and came back would have
-    /// one for each time.
+    /// Sets the client's idle timer. This invalidates the previous one, so that a client that reconnects does
+    /// not accumulate timers.
     fn look_at(&mut self, due: Millis, id: &ClientId) {
         if let Some(client) = self.registry.clients.get_mut(id) {
             client.idle_due = Alarm::at(due);
@@ -58,13 +57,13 @@ impl Naming {
         }
     }
 
-    /// Starts the beat timer of a publication, or moves it forward when its times became shorter.
+    /// Starts a publication's heartbeat timer, or advances it if the timeouts became shorter.
     pub(super) fn expect_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let pulse = self.registry.publication(client, service).and_then(|known| known.pulse());
         self.expect_beat_by(now, client, service, pulse);
     }
 
-    /// The same for who has just had the publication in hand, and need not look for it again.
+    /// Like [`Naming::expect_beat`], for a caller that has already looked up the publication.
     pub(super) fn expect_beat_by(
         &mut self,
         now: Millis,
@@ -77,7 +76,8 @@ impl Naming {
         }
         let Some(Pulse { instance, last, armed }) = pulse else { return };
         let mut due = self.beat_deadline(now, last, service, &instance);
-        // A node that has just become the judge has asked nobody yet, however long the client seems to have been silent.
+        // A new owner has not queried the other members yet, however long the client seems to have been
+        // silent.
         if self.has_peers()
             && let Some(limit) = self.next_limit(&instance, self.silence_limits(service, &instance))
         {
@@ -88,7 +88,8 @@ impl Naming {
         }
     }
 
-    /// Timeout and removal of an instance: overlay first, then published metadata, then default (N099).
+    /// Returns the unhealthy and removal timeouts: from the overlay, else the instance's metadata, else the
+    /// defaults (N099).
     pub(super) fn silence_limits(&self, service: &ServiceKey, instance: &Instance) -> (Millis, Millis) {
         let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
         let pick = |key, default| {
@@ -98,29 +99,28 @@ impl Naming {
         (pick(KEY_BEAT_TIMEOUT, BEAT_TIMEOUT), pick(KEY_DELETE_TIMEOUT, DELETE_TIMEOUT))
     }
 
-    /// When something next happens to an instance that stays silent.
+    /// Returns the next deadline of an instance that stays silent.
     fn beat_deadline(&self, now: Millis, last: Millis, service: &ServiceKey, instance: &Instance) -> Millis {
         let limits = self.silence_limits(service, instance);
-        // Nothing left to happen: look again later, the instance may become healthy meanwhile.
+        // No timeout is pending. Check again later, since the instance may become healthy.
         let Some(limit) = self.next_limit(instance, limits) else { return (now + limits.0).max(last) };
         let mut inquiries = inquiry_points(limit).into_iter().map(|silence| last + silence);
         inquiries.find(|at| *at > now && self.has_peers()).unwrap_or(last + limit + Millis(1))
     }
 
-    /// Returns the silence after which `instance` next turns unhealthy or is removed.
+    /// Returns the silence after which `instance` next becomes unhealthy or is removed.
     fn next_limit(&self, instance: &Instance, (unhealthy, removed): (Millis, Millis)) -> Option<Millis> {
         let limits = [(instance.healthy, unhealthy), (self.options.expire_instance, removed)];
         limits.into_iter().filter(|(applies, _)| *applies).map(|(_, limit)| limit).min()
     }
 
-    /// A publication's beat timer fired: it may have beaten meanwhile, be late, or be lost. A timer that was replaced by an earlier
-    /// one finds that it is not due.
+    /// Handles a publication's heartbeat timer. A timer that was replaced by an earlier one does nothing.
     pub(super) fn beat_due(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(due) = publication.beat_due.time().filter(|due| *due <= now) else { return };
         publication.beat_due = Alarm::default();
         if !self.judges(client) {
-            return; // it is armed again when this node becomes its judge
+            return; // Re-armed when this node becomes the owner.
         }
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(instance) = publication.instances.first().cloned() else { return };
@@ -134,14 +134,14 @@ impl Naming {
             && due <= last + limit
         {
             self.inquire(Key::new(client, service), silent);
-            // The members get their time to answer even if this timer fired late.
+            // Give the members time to respond even if this timer fired late.
             let answered = now + (limit.min(IDLE_PUBLISHER) - second).max(Millis(1));
             let next = self.beat_deadline(now, last, service, &instance).max(answered);
             return self.arm_beat(next, client, service);
         }
         if self.switches.health_check_enabled {
             if silent > removed && self.options.expire_instance {
-                tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: no beat");
+                tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
                 if let Some(former) = self.registry.unpublish(now, client, service) {
                     self.forget_target(&former);
                 }
@@ -151,7 +151,7 @@ impl Naming {
                 return;
             }
             if silent > unhealthy && instance.healthy {
-                tracing::info!(%service, %client, silent_ms = silent.0, "instance unhealthy: no beat");
+                tracing::info!(%service, %client, silent_ms = silent.0, "instance unhealthy: heartbeat timed out");
                 self.registry.turn(client, service, false);
                 self.changed(now, service);
                 self.wrote(now, client, service, Word::Node);
@@ -166,7 +166,7 @@ impl Naming {
         let last = publication.beat.at();
         let mut due = self.beat_deadline(now, last, service, &instance);
         if due <= now {
-            due = now + SWEEP; // checks are switched off: ask again when Nacos would
+            due = now + SWEEP; // Health checks are disabled; retry at Nacos's interval.
         }
         self.arm_beat(due, client, service);
     }
@@ -178,7 +178,7 @@ impl Naming {
         self.wheel.insert(due, Timer::Beat(client.clone(), service.clone()));
     }
 
-    /// An ip:port client has been silent for a while: forget it when that is long enough.
+    /// Handles an HTTP client's idle timer, and removes the client if it has timed out.
     pub(super) fn idle_due(&mut self, now: Millis, id: &ClientId) {
         let is_due = |client: &&Client| client.idle_due.time().is_some_and(|due| due <= now);
         let Some(client) = self.registry.clients.get(id).filter(is_due) else {
@@ -196,14 +196,14 @@ impl Naming {
         }
     }
 
-    /// Forgets a client that has nothing any more.
+    /// Removes a client that has no publications or subscriptions.
     pub(super) fn drop_empty_client(&mut self, id: &ClientId) {
         if self.registry.clients.get(id).is_some_and(Client::has_nothing) {
             self.registry.clients.remove(id);
         }
     }
 
-    /// The cleaner of empty services, and the sweeper of metadata that outlived what it describes.
+    /// Removes empty services and orphaned metadata when due.
     pub(super) fn housekeeping(&mut self, now: Millis) {
         let interval = self.options.empty_service_interval;
         let first = Millis(interval.0 / FIRST_CLEAN_DIVISOR);
@@ -235,7 +235,7 @@ impl Naming {
         self.registry.give_back();
     }
 
-    /// Notes overlays whose instance is not there, and forgets the note when it is back.
+    /// Updates which of a service's overlays have no instance.
     pub(super) fn find_orphan_overlays(&mut self, now: Millis, service: &ServiceKey) {
         let Some(overlays) = self.registry.overlays.get(service) else { return };
         let snapshot = self.registry.services.get(service).and_then(|s| s.snapshot.as_ref());
@@ -245,7 +245,7 @@ impl Naming {
         self.note_overlays(now, service, all);
     }
 
-    /// The same for these overlays, each with whether its instance is there.
+    /// Updates the orphan state of these overlays; the value says whether the instance exists.
     pub(super) fn note_overlays(
         &mut self,
         now: Millis,
@@ -262,8 +262,7 @@ impl Naming {
         }
     }
 
-    /// Proposes to remove what has been an orphan for long enough. Proposed again after the same time, should
-    /// the proposal have failed.
+    /// Proposes to delete expired orphans. A failed proposal is retried after another expiry period.
     fn sweep_orphans(&mut self, now: Millis) {
         let expiry = self.options.metadata_expiry;
         let services = &self.registry.services;

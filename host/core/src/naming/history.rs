@@ -1,34 +1,33 @@
-//! The last verdicts of one target: like ones in a row are one entry, so that a few entries reach far back and a steady
-//! target costs one.
+//! Recent verdicts of one target, run-length encoded so that a steady target needs one entry.
 
 use crate::plugin::{Outcome, Verdict};
 use crate::time::Millis;
 use std::collections::VecDeque;
 
-/// Entries kept for one target.
+/// Maximum number of streaks per target.
 pub const HISTORY: usize = 8;
 
-/// Verdicts in a row that said the same.
+/// Consecutive verdicts with the same outcome and code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Streak {
-    /// what they concluded
+    /// The outcome.
     pub outcome: Outcome,
-    /// with which code
+    /// The verdict code.
     pub code: Box<str>,
-    /// how many they were
+    /// Number of verdicts.
     pub count: u64,
-    /// when the first came
+    /// Time of the first.
     pub since: Millis,
-    /// when the last came
+    /// Time of the last.
     pub until: Millis,
 }
 
-/// The last streaks, the newest at the end.
+/// The most recent streaks, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History(VecDeque<Streak>);
 
 impl History {
-    /// The streaks that are kept, the newest first.
+    /// Returns the streaks, newest first.
     pub fn newest_first(&self) -> impl Iterator<Item = &Streak> {
         self.0.iter().rev()
     }
@@ -46,7 +45,7 @@ impl History {
             self.0.pop_front();
         }
         if self.0.is_empty() {
-            // a steady target has one for ever, and there would be room for four
+            // Most targets only ever have one streak; avoid the default capacity of four.
             self.0.reserve_exact(1);
         }
         let (outcome, code) = (verdict.outcome, verdict.code.as_str().into());

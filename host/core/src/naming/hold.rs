@@ -1,9 +1,8 @@
-//! Empty lists after a start: held back until providers had the time to come back.
+//! Holds back empty lists after a start, until providers have had time to register again.
 //!
-//! A list that is empty only because nobody has registered since this node started would tell subscribers that
-//! every provider is gone. It is not pushed for [`Options::restart_hold`]; whoever is still without an instance
-//! then is told so. A list that became empty under our eyes is pushed at once, hold or not. Lists that this node
-//! knew before it ended are not empty to begin with (`remembered`).
+//! A list that is empty only because no provider has registered yet would make subscribers drop all
+//! providers, so it is not pushed during [`Options::restart_hold`]. A list that this node saw become empty is
+//! pushed at once. Services with last-known instances are not empty to begin with.
 //!
 //! [`Options::restart_hold`]: super::Options::restart_hold
 
@@ -13,24 +12,24 @@ use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {
-    /// Until when such lists are held back.
+    /// Returns the end of the restart hold.
     pub(super) fn hold_until(&self) -> Millis {
         self.options.started + self.options.restart_hold
     }
 
-    /// When held lists and remembered instances have to be looked at; none while there are none.
+    /// Returns when held lists and last-known instances are released, if there are any.
     pub(super) fn release_at(&self) -> Option<Millis> {
         (!self.held.is_empty() || !self.registry.remembered.is_empty()).then(|| self.hold_until())
     }
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {
         self.held_empty_pushes += 1;
-        tracing::debug!(%service, subscribers = to.len(), "empty list held: nobody has registered since the start");
+        tracing::debug!(%service, subscribers = to.len(), "holding back an empty list: no instance has registered since startup");
         let waiting = self.held.entry(service.clone()).or_default();
         waiting.extend(to.iter().map(|to| to.client.clone()));
     }
 
-    /// After the hold, forgets who did not come back, and pushes what was held and is still empty.
+    /// After the hold, drops the last-known instances and pushes the held lists.
     pub(super) fn release(&mut self, now: Millis) {
         if now < self.hold_until() {
             return;
@@ -42,7 +41,7 @@ impl Naming {
         let held = std::mem::take(&mut self.held);
         tracing::info!(
             services = held.len(),
-            "nobody came back to these services: their subscribers are told"
+            "restart hold ended; pushing empty lists for services without instances"
         );
         for (service, clients) in held {
             for client in clients {

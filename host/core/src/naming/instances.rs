@@ -1,14 +1,16 @@
-//! The instances of a service as readers see them, in a B-tree that is never changed: a list shares with the one before it all
-//! nodes but those on the way to what is new. So a change copies some fifty pointers in a service of 20,000, and ten in one of ten.
+//! A service's instance list, as a persistent (copy-on-write) B-tree.
+//!
+//! A new list shares all nodes with the previous one except those on the path to the change. A change copies
+//! about fifty pointers in a service of 20,000 instances.
 
 use crate::instance::{Instance, Place};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Entries of a node; one with more is divided. Short nodes are not joined: they go when they are empty.
+/// Maximum number of entries in a node before it is split. Nodes are never merged, only removed when empty.
 const WIDEST: usize = 16;
 
-/// Sorted by ip, port and cluster, each of which is there once.
+/// Instances sorted by their unique key: IP address, port and service cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Instances {
     root: Node,
@@ -28,17 +30,17 @@ impl Default for Node {
     }
 }
 
-/// `all` with `new` in place of those at `gone`.
+/// Returns `all` with a range replaced by `new`.
 fn spliced<T: Clone>(all: &[T], gone: Range<usize>, new: impl IntoIterator<Item = T>) -> Arc<[T]> {
     all[..gone.start].iter().cloned().chain(new).chain(all[gone.end..].iter().cloned()).collect()
 }
 
-/// Where the instance at `place` is in a leaf; empty, and where it belongs, if there is none.
+/// Returns the range of the instance in a leaf, or an empty range at its insertion point.
 fn among(instances: &[Arc<Instance>], place: Place<'_>) -> Range<usize> {
     instances.binary_search_by(|one| one.place().cmp(&place)).map_or_else(|at| at..at, |at| at..at + 1)
 }
 
-/// Which of the children of a branch `place` belongs to.
+/// Returns the index of the child that covers the key.
 fn below(children: &[Node], place: Place<'_>) -> usize {
     children[1..].partition_point(|child| child.first().place() <= place)
 }
@@ -73,7 +75,7 @@ impl Node {
         }
     }
 
-    /// Returns the first instance at or after `place`.
+    /// Returns the first instance at or after the key.
     fn ceiling(&self, place: Place<'_>) -> Option<&Arc<Instance>> {
         match self {
             Self::Leaf(instances) => instances.get(among(instances, place).start),
@@ -83,7 +85,7 @@ impl Node {
         }
     }
 
-    /// A copy with `new` at `place`, which may be empty or too wide; and what was there.
+    /// Returns a copy with the entry replaced, which may be empty or too wide, and the previous entry.
     fn with(&self, place: Place<'_>, new: Option<Arc<Instance>>) -> (Self, Option<Arc<Instance>>) {
         match self {
             Self::Leaf(instances) => {
@@ -105,7 +107,7 @@ impl Node {
 }
 
 impl Instances {
-    /// Of those that are at one place the first stays. The second list has the places where there were several.
+    /// Keeps the first instance of each key. The second list holds the keys that had duplicates.
     pub(super) fn of(mut all: Vec<Arc<Instance>>) -> (Self, Self) {
         all.sort_by(|a, b| a.place().cmp(&b.place()));
         let places = all.chunk_by(|a, b| a.place() == b.place());
@@ -113,17 +115,17 @@ impl Instances {
         (nth(0), nth(1))
     }
 
-    /// How many there are.
+    /// Returns the number of instances.
     pub const fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is none.
+    /// Returns whether the list is empty.
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// All, in order.
+    /// Iterates in key order.
     pub fn iter(&self) -> Iter<'_> {
         let mut iter = Iter { branches: Vec::new(), leaf: [].iter(), left: self.len };
         iter.enter(&self.root);
@@ -134,12 +136,12 @@ impl Instances {
         self.root.get(place)
     }
 
-    /// Whether there is an instance at `ip:port`, in any cluster.
+    /// Returns whether any service cluster has an instance at `ip:port`.
     pub(super) fn has_address(&self, ip: &str, port: u16) -> bool {
         self.root.ceiling((ip, port, "")).is_some_and(|one| &*one.ip == ip && one.port == port)
     }
 
-    /// Puts `new`, or nothing, at its `place`; answers what was there.
+    /// Inserts or removes the instance with this key, and returns the previous one.
     pub(super) fn put(&mut self, place: Place<'_>, new: Option<Arc<Instance>>) -> Option<Arc<Instance>> {
         self.len += usize::from(new.is_some());
         let (mut root, former) = self.root.with(place, new);
@@ -154,7 +156,7 @@ impl Instances {
     }
 }
 
-/// Has to be sorted, without two at one place.
+/// The input must be sorted and free of duplicate keys.
 impl From<Vec<Arc<Instance>>> for Instances {
     fn from(all: Vec<Arc<Instance>>) -> Self {
         let mut level: Vec<Node> = all.chunks(WIDEST).map(|some| Node::Leaf(some.into())).collect();
@@ -186,10 +188,10 @@ impl<'a> IntoIterator for &'a Instances {
     }
 }
 
-/// See [`Instances::iter`].
+/// Iterator over an [`InstanceList`].
 #[derive(Clone, Debug)]
 pub struct Iter<'a> {
-    /// what is left of each, from the root down
+    /// Unvisited children at each level, from the root down.
     branches: Vec<std::slice::Iter<'a, Node>>,
     leaf: std::slice::Iter<'a, Arc<Instance>>,
     left: usize,
@@ -248,7 +250,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-        /// Whole stretches come and go, so that nodes of all levels do; in the end all go.
+        /// Inserts and removes whole ranges, so that nodes of all levels are created and dropped.
         #[test]
         fn a_list_that_is_changed_equals_a_map(
             count in 0_u16..1_000,

@@ -1,7 +1,7 @@
-//! Who is checked at each host, and who waits for a place there.
+//! Per-host concurrency limit and queue for probes.
 //!
-//! A host that takes no more keeps its line to itself: nobody looks at it before one of its checks has ended, however
-//! long it is. Hosts with places take turns.
+//! A host at its limit is not visited until one of its probes ends, however long its queue. The others are
+//! served round-robin.
 
 use super::effect::TargetId;
 use arcstr::ArcStr;
@@ -9,11 +9,10 @@ use std::collections::{HashMap, VecDeque};
 
 #[derive(Debug)]
 pub(super) struct Lines {
-    /// checks that may run at one host
     places: usize,
-    /// hosts at which somebody is checked or waits
+    /// Hosts with running or queued probes.
     hosts: HashMap<ArcStr, Line>,
-    /// hosts with a line and perhaps a place; each is in here at most once
+    /// Hosts with queued probes that may be below their limit, each at most once.
     open: VecDeque<ArcStr>,
     waiting: usize,
 }
@@ -30,7 +29,7 @@ impl Lines {
         Self { places, hosts: HashMap::new(), open: VecDeque::new(), waiting: 0 }
     }
 
-    /// How many wait, targets that were removed meanwhile among them.
+    /// Returns the number of queued probes, including those of removed targets.
     pub(super) fn waiting(&self) -> usize {
         self.waiting
     }
@@ -45,7 +44,7 @@ impl Lines {
         self.open(host);
     }
 
-    /// The next one that waits where there is a place. It has not taken it yet.
+    /// Dequeues the next probe of a host below its limit. The caller must call `started`.
     pub(super) fn next(&mut self) -> Option<TargetId> {
         while let Some(host) = self.open.pop_front() {
             let Some(line) = self.hosts.get_mut(&host) else { continue };
@@ -74,7 +73,7 @@ impl Lines {
         self.open(host);
     }
 
-    /// Has the host take its turn if somebody waits there, and forgets it when nobody needs it.
+    /// Marks the host ready if it has queued probes and capacity, or removes it if it is idle.
     fn open(&mut self, host: &ArcStr) {
         let Some(line) = self.hosts.get_mut(host) else { return };
         if line.waiting.is_empty() {
@@ -123,7 +122,7 @@ mod tests {
         let host: ArcStr = "host".into();
         let mut lines = Lines::new(1);
         lines.wait(&host, target(1));
-        assert_eq!(lines.next(), Some(target(1))); // and it was removed meanwhile
+        assert_eq!(lines.next(), Some(target(1))); // The target was removed in the meantime.
         assert_eq!(lines.next(), None);
         lines.started(host.clone());
         lines.wait(&host, target(2));

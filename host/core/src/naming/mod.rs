@@ -1,8 +1,7 @@
-//! The naming state of one node: who registered what, who listens, what follows.
+//! The naming state of one node: registrations, subscriptions, health checks and pushes.
 //!
-//! [`Naming`] composes the parts: `registry` holds the truth, `push` and `probe` the schedules, timers
-//! sit in one wheel. Every public method is one step; what it leads to is taken out with
-//! [`Naming::effects`] afterwards, and carried out before the caller is answered: a client reads its own write.
+//! [`Naming`] is a state machine without I/O. Every public method is one step. The caller then executes
+//! [`Naming::take_effects`] before it responds, so a client reads its own write.
 
 mod admission;
 mod checks;
@@ -56,39 +55,39 @@ use registry::{Alarm, Publication, Registry};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-/// Time after a start for providers to come back, in milliseconds: SDKs look for a server that went away after at
-/// most 5 s of silence and repeat what they had published every 3 s; 1.x clients beat every 5 s.
+/// Default time for providers to register again after a start. SDKs reconnect after at most 5 s of silence
+/// and redo registrations every 3 s; 1.x clients send a heartbeat every 5 s.
 pub const RESTART_HOLD: Millis = Millis::from_secs(60);
 
-/// What a node may be told about its naming rules.
+/// Settings of the naming state.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// between two pushes of a service to all its subscribers; a change that comes alone does not wait
+    /// Minimum time between two pushes of a service to all subscribers. A single change is not delayed.
     pub push_delay: Millis,
-    /// how often services without publishers are looked for. Source: Nacos `nacos.naming.clean.empty-service.interval`
+    /// Interval of the scan for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Millis,
-    /// how long a service may be without publishers. Source: Nacos `…clean.empty-service.expired-time`
+    /// How long an empty service is kept. Source: Nacos `…clean.empty-service.expired-time`.
     pub empty_service_expiry: Millis,
-    /// how long metadata outlives its service or instance. Source: Nacos `…clean.expired-metadata.expired-time`
+    /// How long metadata outlives its service or instance. Source: Nacos
+    /// `…clean.expired-metadata.expired-time`.
     pub metadata_expiry: Millis,
-    /// whether silent instances are removed at all. Source: Nacos `nacos.naming.expireInstance`
+    /// Whether instances without heartbeats are removed. Source: Nacos `nacos.naming.expireInstance`.
     pub expire_instance: bool,
-    /// how many checks may run at once
+    /// Concurrency limits of probes.
     pub probe_limits: ProbeLimits,
-    /// limits on what clients accumulate
+    /// Limits on what clients accumulate.
     pub quotas: Quotas,
-    /// numbers of the checks
+    /// Parameters of health checks.
     pub rules: Rules,
-    /// whom checks may dial
+    /// Allow-list of check targets.
     pub targets: Targets,
-    /// when this node started
+    /// Start time of this node.
     pub started: Millis,
-    /// how long after the start a list is not pushed that is empty only because nobody has registered yet, and
-    /// instances are shown that were there before
+    /// How long after the start last-known instances are served and empty lists are held back.
     pub restart_hold: Millis,
-    /// how long the instances of a member's connections stay listed after it shut down or restarted
+    /// How long the instances of a member's connections stay listed after it shuts down or restarts.
     pub reconnect_grace: Millis,
-    /// start of the random sequence (first delays, jitter)
+    /// Seed for first delays and jitter.
     pub seed: u64,
 }
 
@@ -112,22 +111,22 @@ impl Default for Options {
     }
 }
 
-/// Why a registration was refused.
+/// Why a registration was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegisterError {
-    /// an ephemeral instance for a persistent service
+    /// An ephemeral instance for a persistent service.
     #[error("Current service {0} is persistent service, can't register ephemeral instance.")]
     ServiceIsPersistent(String),
-    /// a persistent instance for an ephemeral service
+    /// A persistent instance for an ephemeral service.
     #[error("Current service {0} is ephemeral service, can't register persistent instance.")]
     ServiceIsEphemeral(String),
-    /// `preserved.instance.id.generator` names none that exists
-    #[error("no instance id generator '{0}', there are simple and snowflake")]
+    /// `preserved.instance.id.generator` names an unknown generator.
+    #[error("unknown instance id generator '{0}'; use simple or snowflake")]
     UnknownIdGenerator(String),
-    /// a persistent instance that would be checked where this node may not dial
+    /// A persistent instance whose address this node may not probe.
     #[error(transparent)]
     OffLimits(#[from] OffLimits),
-    /// the request would exceed a limit
+    /// The request would exceed a limit.
     #[error(transparent)]
     Quota(#[from] QuotaExceeded),
 }
@@ -135,35 +134,34 @@ pub enum RegisterError {
 /// Why a service cannot be removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeleteServiceError {
-    /// nobody knows it
+    /// The service does not exist.
     #[error("service {0} not found!")]
     NotFound(String),
-    /// it has instances
+    /// The service has instances.
     #[error("Service {0} is not empty, can't be delete. Please unregister instance first")]
     NotEmpty(String),
 }
 
-/// A beat of an ephemeral HTTP instance.
+/// A heartbeat of an ephemeral HTTP instance.
 #[derive(Clone, Debug)]
 pub struct Beat {
-    /// address of the instance
+    /// IP address of the instance.
     pub ip: String,
-    /// port of the instance
+    /// Port of the instance.
     pub port: u16,
-    /// what to register when it is unknown; none in a light beat
+    /// The instance to register if it is unknown; `None` in a light heartbeat.
     pub full: Option<Instance>,
 }
 
-/// The answer to a beat.
+/// The response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BeatReply {
-    /// false: the client has to register again
+    /// If `false`, the client must register again.
     pub known: bool,
-    /// when to beat next
+    /// Time until the next heartbeat.
     pub interval: Millis,
 }
 
-/// A timer of the wheel.
 #[derive(Debug)]
 enum Timer {
     Beat(ClientId, ServiceKey),
@@ -171,7 +169,7 @@ enum Timer {
     Probe(TargetId),
 }
 
-/// How one cluster is checked, resolved once.
+/// The effective check of a service cluster.
 #[derive(Debug)]
 struct Check {
     settings: ClusterSettings,
@@ -179,10 +177,10 @@ struct Check {
     profile: Profile,
 }
 
-/// What a check found of an instance: its `ip:port:cluster`, and how its health turns by that where it does.
+/// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
 type Finding = (String, Option<Altered>);
 
-/// The naming state of one node. See the module.
+/// The naming state of one node.
 #[derive(Debug)]
 pub struct Naming {
     options: Options,
@@ -191,26 +189,26 @@ pub struct Naming {
     wheel: Wheel<Timer>,
     pushes: Pushes,
     probes: Probes,
-    /// targets without a timer
+    /// Targets without a timer.
     resting: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     checks: ByService<BTreeMap<String, Arc<Check>>>,
     dirty: BTreeSet<ServiceKey>,
     flips: Vec<(HealthFlip, Altered)>,
-    /// what checks found and overlays say, by service
+    /// Check results waiting to be proposed as overlays.
     found: BTreeMap<(ServiceKey, MetadataEdit), Vec<Finding>>,
     out: Vec<Effect>,
-    /// overlays whose instance is gone, and services whose metadata is all that is left: since when
+    /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
     clean_at: Option<Millis>,
     sweep_at: Option<Millis>,
     revision: u64,
-    /// orders the registrations of a standalone node, which has no versions
+    /// Orders the registrations of a standalone node, which has no versions.
     client_writes: u64,
     random: u64,
-    /// who was not told of an empty list, and will be when the hold is over and it is still empty
+    /// Subscribers whose empty list is held back until the restart hold ends.
     held: BTreeMap<ServiceKey, BTreeSet<ClientId>>,
     held_empty_pushes: u64,
-    /// none in a node that is alone
+    /// `None` on a standalone node.
     distro: Option<Box<Distro>>,
 }
 
@@ -221,7 +219,7 @@ impl Default for Naming {
 }
 
 impl Naming {
-    /// An empty state.
+    /// Creates an empty state.
     pub fn new(options: Options) -> Self {
         Self {
             probes: Probes::new(options.probe_limits),
@@ -248,10 +246,10 @@ impl Naming {
         }
     }
 
-    /// Publishes the ephemeral `instance` for `client`, or renews it when nothing changed.
+    /// Registers the ephemeral `instance` for `client`, or renews it if nothing changed.
     ///
     /// # Errors
-    /// [`RegisterError`]; nothing changed then.
+    /// Returns a [`RegisterError`] without changing anything.
     pub fn register(
         &mut self,
         now: Millis,
@@ -262,10 +260,10 @@ impl Naming {
         self.batch_register(now, client, service, vec![instance])
     }
 
-    /// Publishes several ephemeral instances at once in place of all that `client` had in `service`.
+    /// Replaces the ephemeral instances of `client` in `service`.
     ///
     /// # Errors
-    /// [`RegisterError`]; nothing changed then.
+    /// Returns a [`RegisterError`] without changing anything.
     pub fn batch_register(
         &mut self,
         now: Millis,
@@ -323,13 +321,13 @@ impl Naming {
             self.changed(now, service);
             pulse
         };
-        // Also when nothing changed: a deregistration through another node may be on its way here.
+        // Record the write even if nothing changed: a deregistration from another member may be in flight.
         self.wrote(now, client, service, Word::Client);
         self.expect_beat_by(now, client, service, pulse);
         Ok(())
     }
 
-    /// Takes what `client` has in `service` out; nothing happens when there is nothing.
+    /// Removes the instances of `client` from `service`, if any.
     pub fn deregister(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         let (ip, port) = client.ip_and_port();
         let port = port.parse().ok().filter(|_| matches!(client, ClientId::Address { ephemeral: true, .. }));
@@ -354,7 +352,7 @@ impl Naming {
         if let Some((ip, port)) = address {
             self.forget(now, service, ip, port);
         }
-        // Also when there was nothing: a registration through another node may be on its way here.
+        // Record the write even if there was nothing: a registration from another member may be in flight.
         self.wrote(now, client, service, Word::Client);
         if self.distro.is_some() && client.is_ephemeral() {
             let published = former.iter().flat_map(|former| former.instances.iter());
@@ -363,10 +361,10 @@ impl Naming {
         }
     }
 
-    /// Renews an instance, turns it healthy again, or registers it from a full beat.
+    /// Renews an instance and marks it healthy, or registers it from a full heartbeat.
     ///
     /// # Errors
-    /// [`RegisterError`] when a full beat of an unknown instance cannot be registered.
+    /// Returns a [`RegisterError`] if that registration is rejected.
     pub fn beat(
         &mut self,
         now: Millis,
@@ -413,8 +411,7 @@ impl Naming {
         Ok(BeatReply { known: true, interval })
     }
 
-    /// Remembers who wants to hear of a service. The first subscription, and one for other clusters, is
-    /// answered with a push to that subscriber alone.
+    /// Adds a subscription. A new or changed subscription triggers a push to that subscriber only.
     pub fn subscribe(&mut self, now: Millis, subscription: Subscription) {
         // Only an address has a quota.
         let _ = self.subscribe_from(now, None, subscription);
@@ -453,7 +450,7 @@ impl Naming {
         Ok(())
     }
 
-    /// Forgets a subscription.
+    /// Removes a subscription.
     pub fn unsubscribe(&mut self, client: &ClientId, service: &ServiceKey) {
         if let Some(known) = self.registry.clients.get_mut(client) {
             known.unsubscribe(service);
@@ -466,12 +463,12 @@ impl Naming {
         }
     }
 
-    /// A connection is there: it may publish and subscribe from now on.
+    /// Adds the client of a new connection.
     pub fn connect(&mut self, now: Millis, client: &ClientId) {
         self.see(now, client);
     }
 
-    /// Removes a client with everything it published and subscribed to.
+    /// Removes a client with its publications and subscriptions.
     pub fn disconnect(&mut self, now: Millis, id: &ClientId) {
         let word = if matches!(id, ClientId::Connection(_)) { Word::Client } else { Word::Node };
         let Some(client) = self.registry.clients.get(id) else { return };
@@ -490,25 +487,25 @@ impl Naming {
         self.registry.clients.remove(id);
     }
 
-    /// Schedules another push to one subscriber after a failed one, unless it has gone meanwhile.
+    /// Schedules a retry of a failed push, if the client is still subscribed.
     pub fn push_failed(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         if self.registry.subscribers.get(service).is_some_and(|all| all.contains_key(client)) {
             self.pushes.one(now, PUSH_RETRY, service, client);
         }
     }
 
-    /// Sends everybody who subscribes to one of these services its list again: it looks different now, though nothing in it
-    /// has changed.
+    /// Pushes the matching services again, for when their lists are presented differently although no
+    /// instance changed.
     pub fn push_again(&mut self, now: Millis, is_one: impl Fn(&ServiceKey) -> bool) {
         for service in self.registry.subscribers.keys().filter(|service| is_one(service)) {
             self.pushes.everyone(now, self.options.push_delay, service);
         }
     }
 
-    /// Whether `service` may take an instance of this kind, before it is proposed or published.
+    /// Checks that `service` accepts ephemeral or persistent instances.
     ///
     /// # Errors
-    /// [`RegisterError`] when it holds the other kind.
+    /// Returns a [`RegisterError`] if it holds the other kind.
     pub fn admit(&self, service: &ServiceKey, ephemeral: bool) -> Result<(), RegisterError> {
         match self.registry.services.get(service) {
             Some(known) if known.ephemeral && !ephemeral => {
@@ -521,10 +518,10 @@ impl Naming {
         }
     }
 
-    /// A persistent `instance` ready to be proposed: admitted, its id made.
+    /// Validates a persistent `instance` and assigns its id, so that it can be proposed.
     ///
     /// # Errors
-    /// [`RegisterError`].
+    /// Returns a [`RegisterError`] if it is rejected.
     pub fn prepare_persistent(
         &mut self,
         now: Millis,
@@ -541,20 +538,20 @@ impl Naming {
         self.with_id(now, service, Instance { ephemeral: false, ..instance }, known.as_ref())
     }
 
-    /// Whether a service exists, with or without instances.
+    /// Returns whether a service exists, with or without instances.
     pub fn service_exists(&self, service: &ServiceKey) -> bool {
         self.registry.services.contains_key(service)
     }
 
-    /// Whether a service exists and holds ephemeral instances.
+    /// Returns whether a service is ephemeral, or `None` if it does not exist.
     pub fn is_ephemeral(&self, service: &ServiceKey) -> Option<bool> {
         self.registry.services.get(service).map(|known| known.ephemeral)
     }
 
-    /// Removes a service that has no instances; its stored metadata is the caller's to remove durably.
+    /// Removes an empty service. The caller must delete its stored metadata.
     ///
     /// # Errors
-    /// [`DeleteServiceError`].
+    /// Fails if the service does not exist or has instances.
     pub fn delete_service(&mut self, service: &ServiceKey) -> Result<(), DeleteServiceError> {
         let remembered = self.registry.remembered.has(service);
         match self.registry.services.get(service) {
@@ -570,7 +567,7 @@ impl Naming {
         }
     }
 
-    /// Sets switches on this node alone (`debug=true`).
+    /// Sets the switches on this node only (`debug=true`).
     pub fn override_switches(&mut self, now: Millis, switches: Switches) {
         self.switches = Arc::new(switches);
         self.checks.clear();
@@ -578,12 +575,12 @@ impl Naming {
         self.out.push(Effect::Switches(self.switches.clone()));
     }
 
-    /// The switches in force.
+    /// Returns the effective switches.
     pub fn switches(&self) -> &Arc<Switches> {
         &self.switches
     }
 
-    /// Follows a durable write.
+    /// Applies a committed change.
     pub fn committed(&mut self, now: Millis, change: Change) {
         match (change.key, change.row) {
             (RowKey::Switches, Some(Row::Switches(switches))) => self.override_switches(now, *switches),
@@ -613,7 +610,7 @@ impl Naming {
             (RowKey::Labels, Some(Row::Labels(labels))) => self.out.push(Effect::Labels(labels)),
             // Such rows are never removed.
             (RowKey::Plugin(..) | RowKey::Labels, _) => {}
-            // Rows of configurations are no matter of naming.
+            // The other rows do not concern naming.
             _ => {}
         }
     }
@@ -628,7 +625,7 @@ impl Naming {
             return;
         }
         let target = target.unwrap_or_else(|| self.add_target(now, &client, service, &instance));
-        self.wake(now, target); // it may be in another cluster now
+        self.wake(now, target); // Its service cluster may have changed.
         let mut publication = Publication::new(now, vec![instance]);
         publication.target = Some(target);
         self.registry.publish(now, &client, service, false, publication);
@@ -662,7 +659,7 @@ impl Naming {
         }
     }
 
-    /// Shorter times in an overlay have to be noticed before the timer that the longer ones set.
+    /// Re-arms the heartbeat timer, since an overlay may shorten the timeouts.
     fn rearm_for(&mut self, overlay: &Overlay, service: &ServiceKey, metadata_id: &str) {
         if overlay.metadata.iter().any(|(key, _)| key.starts_with("preserved.")) {
             let Some((address, _)) = metadata_id.rsplit_once(':') else { return };
@@ -697,14 +694,14 @@ impl Naming {
         self.registry.empty.remove(service);
         self.checks.remove(service);
         if self.registry.remembered.has(service) {
-            self.dirty.insert(service.clone()); // what is remembered is still shown
+            self.dirty.insert(service.clone()); // Its last-known instances are still listed.
         } else {
             self.dirty.remove(service);
             self.out.push(Effect::Unpublish(service.clone()));
         }
     }
 
-    /// A service looks different now: a new snapshot with this step's effects, and a push.
+    /// Schedules a new snapshot and a push.
     fn changed(&mut self, now: Millis, service: &ServiceKey) {
         self.dirty.insert(service.clone());
         if !self.registry.subscribers.contains_key(service) {
@@ -713,14 +710,15 @@ impl Naming {
         let known = self.registry.services.get(service);
         let is_empty = known.is_none_or(|known| known.publications.is_empty());
         if is_empty && !self.registry.remembered.has(service) {
-            // Who registers anew takes its instance out first: nobody is to be without a provider for that.
+            // A client that re-registers first deregisters. Delay the empty list so that subscribers never
+            // see that gap.
             self.pushes.everyone_later(now, self.options.push_delay, service);
         } else {
             self.pushes.everyone(now, self.options.push_delay, service);
         }
     }
 
-    /// The instance with the id its metadata asks for. An unchanged generator keeps the id it made before.
+    /// Assigns the id that the instance's metadata selects. An unchanged generator keeps the existing id.
     fn with_id(
         &mut self,
         now: Millis,
@@ -743,13 +741,13 @@ impl Naming {
         }
     }
 
-    /// 41 bits of milliseconds, 22 of a running number: unique on this node.
+    /// Returns an id that is unique on this node: 41 bits of milliseconds and a 22-bit counter.
     fn snowflake(&mut self, now: Millis) -> u64 {
         self.revision += 1;
         ((now.0 & ((1 << 41) - 1)) << 22) | (self.revision & ((1 << 22) - 1))
     }
 
-    /// The next number of a small generator (xorshift64*): spread, not secrecy.
+    /// Returns the next xorshift64* number. Not for secrets.
     fn random(&mut self) -> u64 {
         self.random ^= self.random >> 12;
         self.random ^= self.random << 25;
@@ -757,19 +755,19 @@ impl Naming {
         self.random.wrapping_mul(0x2545_F491_4F6C_DD1D)
     }
 
-    /// A number from 0 to `most`.
+    /// Returns a random number in `0..=max`.
     fn random_up_to(&mut self, most: u64) -> u64 {
         if most == 0 { 0 } else { self.random() % (most + 1) }
     }
 
-    /// When [`Naming::tick`] has something to do.
+    /// Returns when [`Naming::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
         let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
         let all = [timer, push, self.clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
         all.iter().flatten().copied().min()
     }
 
-    /// Does everything whose time has come.
+    /// Runs all timers that are due.
     pub fn tick(&mut self, now: Millis) {
         let mut due = Vec::new();
         self.wheel.advance(now, |timer| due.push(timer));
@@ -818,13 +816,13 @@ impl Naming {
         }
     }
 
-    /// What subscribers of a service that nobody knows are told.
+    /// Returns the snapshot pushed for an unknown service.
     fn nothing(&mut self, service: &ServiceKey) -> Arc<ServiceSnapshot> {
         self.revision += 1;
         Arc::new(ServiceSnapshot::empty(service.clone(), self.revision))
     }
 
-    /// Builds and publishes a snapshot, and notes which overlays have an instance in it.
+    /// Builds and publishes a snapshot, and updates the orphaned overlays.
     fn refresh(&mut self, now: Millis, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
         self.dirty.remove(service);
         self.revision += 1;
@@ -838,7 +836,8 @@ impl Naming {
         snapshot
     }
 
-    /// What the steps since the last call lead to, in order. Snapshots are published before replies go out.
+    /// Returns the effects of the steps since the last call, in order. Snapshots are published before
+    /// responses are sent.
     pub fn effects(&mut self, now: Millis) -> Vec<Effect> {
         while let Some(service) = self.dirty.pop_first() {
             self.refresh(now, &service);

@@ -1,7 +1,7 @@
-//! The schedule of active checks: who is due, how many run, what a result changes.
+//! Probe scheduling, concurrency limits and per-target state.
 //!
-//! Overload never fails a target: what cannot start waits in line, its next run is counted from when it did
-//! start, and how late it was is measured.
+//! Overload never fails a target: a probe that cannot start is queued, the next one is scheduled from its
+//! actual start, and the delay is measured.
 
 use super::effect::TargetId;
 use super::history::History;
@@ -16,35 +16,35 @@ use arcstr::ArcStr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// How a check ended.
+/// The result of a probe.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// what the checker said; [`Outcome::Inconclusive`] for everything that is not the target's doing
+    /// The checker's verdict; [`Outcome::Inconclusive`] for any failure that the target did not cause.
     pub verdict: Verdict,
-    /// how long it took
+    /// Duration of the probe.
     pub took: Millis,
 }
 
-/// What is known of one target, for `explain`.
+/// State of one target, for `explain`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProbeState {
-    /// consecutive results so far
+    /// Consecutive results.
     pub counts: Counts,
-    /// interval now in force
+    /// Current interval.
     pub interval: Millis,
-    /// checks started
+    /// Probes started.
     pub runs: u64,
-    /// checks that could not tell
+    /// Inconclusive probes.
     pub inconclusive: u64,
-    /// the last verdict and when it came
+    /// The last verdict and its time.
     pub last: Option<(Millis, Arc<Verdict>)>,
-    /// what the verdicts before it were
+    /// Recent verdicts.
     pub history: History,
-    /// whether its turns are damped
+    /// Flap damping state.
     pub damping: Damping,
-    /// how late the last run started
+    /// Delay of the last probe's start.
     pub lateness: Millis,
-    /// failures that other members did not confirm
+    /// Failures that other members did not confirm.
     pub contested: u64,
 }
 
@@ -57,18 +57,18 @@ pub(super) struct Probe {
     pub due: Millis,
     pub running: bool,
     waiting: bool,
-    /// other members were asked: until when their answers are waited for
+    /// Deadline of a pending request for second opinions.
     asking: Option<Millis>,
-    /// conclusions without a warning until its last one is over
+    /// Conclusive verdicts without a warning that are needed to clear the last one.
     pub warned: u32,
 }
 
-/// How many checks may run at once.
+/// Maximum numbers of concurrent probes.
 #[derive(Clone, Copy, Debug)]
 pub struct ProbeLimits {
-    /// on this node
+    /// Per node.
     pub node: usize,
-    /// to one host
+    /// Per target host.
     pub host: usize,
 }
 
@@ -78,7 +78,7 @@ impl Default for ProbeLimits {
     }
 }
 
-/// What becomes of a due target.
+/// What to do when a target's timer fires.
 pub(super) enum Due {
     Start,
     Skip,
@@ -87,21 +87,20 @@ pub(super) enum Due {
 
 #[derive(Debug)]
 pub(super) struct Probes {
-    /// boxed: a longer list would copy all probes, and keep the room of those that went
+    /// Boxed, so that growth copies little and removed targets free their memory.
     slots: Vec<(NonZeroU32, Option<Box<Probe>>)>,
     free: Vec<u32>,
     running: usize,
     lines: Lines,
-    /// checks that may run at once
     most: usize,
     pub overlaps: u64,
-    /// targets that are held unhealthy because they flap
+    /// Targets held unhealthy by flap damping.
     pub held: usize,
-    /// how often one began to be held
+    /// Number of times that suppression began.
     pub holds: u64,
-    /// targets with a warning
+    /// Targets with a warning.
     pub warned: Warned,
-    /// the last verdict: most targets get the same one, which is in memory once
+    /// Most targets get the same verdict, so they share this allocation.
     usual: Arc<Verdict>,
 }
 
@@ -133,7 +132,7 @@ impl Probes {
         self.lines.waiting()
     }
 
-    /// A new target, first due at `due`.
+    /// Adds a target that is first due at `due`.
     pub(super) fn add(
         &mut self,
         client: &ClientId,
@@ -194,8 +193,8 @@ impl Probes {
         self.slots.get_mut(id.index as usize).filter(|slot| slot.0 == id.generation)?.1.as_deref_mut()
     }
 
-    /// Whether a target whose time has come may start, has to wait, or is still running (N: "started before
-    /// last one finished"), in which case the interval adapts as after a slow answer.
+    /// Decides whether a due target starts, is queued, or is skipped because it is still running (Nacos:
+    /// "started before last one finished"). In the last case the interval adapts as after a slow response.
     pub(super) fn due(&mut self, id: TargetId, profile: &Profile) -> Due {
         let room = self.running < self.most;
         let busy = self.get(id).is_some_and(|probe| self.lines.is_full(&probe.host));
@@ -218,7 +217,7 @@ impl Probes {
         Due::Gone
     }
 
-    /// The next target that waited and may start now.
+    /// Dequeues the next target that may start.
     pub(super) fn next_waiting(&mut self) -> Option<TargetId> {
         while self.running < self.most {
             let id = self.lines.next()?;
@@ -230,7 +229,7 @@ impl Probes {
         None
     }
 
-    /// Counts a start.
+    /// Records the start of a probe.
     pub(super) fn started(&mut self, now: Millis, id: TargetId) {
         let Some(probe) = self.get_mut(id) else { return };
         probe.running = true;
@@ -241,14 +240,14 @@ impl Probes {
         self.lines.started(host);
     }
 
-    /// Sets when a target is due next; answers the time for its timer.
+    /// Sets and returns the time at which a target is next due.
     pub(super) fn again(&mut self, now: Millis, id: TargetId, jitter: Millis) -> Option<Millis> {
         let probe = self.get_mut(id)?;
         probe.due = now + probe.state.interval + jitter;
         Some(probe.due)
     }
 
-    /// Takes in a result; answers the new health of the instance when that turns.
+    /// Records a result, and returns the instance's new health if it changes.
     pub(super) fn finished(
         &mut self,
         now: Millis,
@@ -284,7 +283,7 @@ impl Probes {
         turned
     }
 
-    /// Whether other members may be asked of the target now; they are not asked twice at a time.
+    /// Returns whether second opinions may be requested now, and if so records the request.
     pub(super) fn asks(&mut self, now: Millis, id: TargetId, until: Millis) -> bool {
         let Some(probe) = self.get_mut(id) else { return false };
         let may = probe.asking.is_none_or(|until| until <= now);
@@ -294,7 +293,7 @@ impl Probes {
         may
     }
 
-    /// Takes in whether others confirm that the target is dead. Answers false when nobody was asked.
+    /// Records whether other members confirmed the failure. Returns `false` if no request was pending.
     pub(super) fn answered(&mut self, id: TargetId, confirmed: bool) -> bool {
         let Some(probe) = self.get_mut(id) else { return false };
         let asked = probe.asking.take().is_some();
@@ -315,8 +314,8 @@ impl Probes {
 }
 
 impl Probes {
-    /// Takes in what a check concluded. A warning lasts until `rise` other conclusions followed, so that one which comes and goes is
-    /// told once. Answers whether there is one, where that is news.
+    /// Records an outcome, and returns the new warning state if it changed. A warning lasts until `rise`
+    /// conclusive verdicts without one, so an intermittent warning is logged once.
     pub(super) fn conclude(&mut self, id: TargetId, outcome: Outcome, rise: u32) -> Option<bool> {
         let probe = self.get_mut(id)?;
         let left = match outcome {
@@ -331,7 +330,7 @@ impl Probes {
         Some(is_warned)
     }
 
-    /// The target is gone, or another member checks it now.
+    /// Clears the warning of a target that was removed or is now checked by another member.
     pub(super) fn forget_warning(&mut self, id: TargetId) {
         let Some(probe) = self.get_mut(id).filter(|probe| probe.warned > 0) else { return };
         probe.warned = 0;

@@ -1,11 +1,10 @@
-//! The instances that one client has in one service.
+//! Compact storage for one client's instances in one service.
 
 use crate::instance::Instance;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-/// Mostly one, which needs no memory of its own; several after a batch registration. Each client has one of these, and a vector that
-/// keeps one element in itself would take 8 bytes more.
+/// Stores the usual single instance inline. A small-vector type would take 8 more bytes per client.
 #[derive(Clone, Debug)]
 pub(super) enum Published {
     One([Arc<Instance>; 1]),

@@ -1,29 +1,28 @@
-//! Which service is due for which subscribers, and when.
+//! Push scheduling with leading-edge throttling.
 //!
-//! A change that comes alone is pushed at once. Those that follow within the delay travel together when it is over, so that
-//! a burst costs one push more than if its first change had waited as well. Nacos makes every change wait (`PushDelayTask`).
+//! A single change is pushed at once. Changes within the delay after it are batched into one push. Nacos
+//! delays every change (`PushDelayTask`).
 
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-/// Between two pushes of a service to everybody, in milliseconds. Source: Nacos `PushConfig` (`pushTaskDelay`).
+/// Minimum time between two pushes of a service to all subscribers. Source: Nacos `PushConfig`
+/// (`pushTaskDelay`).
 pub const PUSH_DELAY: Millis = Millis(500);
-/// Between a failed push and the next try, in milliseconds. Source: Nacos `PushConfig` (`pushTaskRetryDelay`).
+/// Delay before a failed push is retried. Source: Nacos `PushConfig` (`pushTaskRetryDelay`).
 pub const PUSH_RETRY: Millis = Millis(1_000);
 
-/// Who is waiting for a push of one service.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum To {
     Everyone,
     These(BTreeSet<ClientId>),
 }
 
-/// A push that is to be made.
 #[derive(Debug)]
 pub(super) struct Push {
     due: Millis,
-    /// when the first of the changes was that it tells of
+    /// Time of the earliest change in this push.
     pub(super) since: Millis,
     pub(super) to: To,
 }
@@ -31,26 +30,26 @@ pub(super) struct Push {
 #[derive(Debug, Default)]
 pub(super) struct Pushes {
     pending: HashMap<ServiceKey, Push>,
-    /// A service may be in there twice; what counts is when it is due by `pending`.
+    /// May hold stale entries; `pending` has the actual due time.
     by_time: BTreeMap<Millis, Vec<ServiceKey>>,
-    /// until when the next change of a service has to wait, because everybody was told of one
+    /// Earliest time of the next push of each recently pushed service.
     paced: HashMap<ServiceKey, Millis>,
-    /// the same, in the order in which that ends
+    /// The same entries, in order of expiry.
     paces: VecDeque<(Millis, ServiceKey)>,
 }
 
 impl Pushes {
-    /// The service has changed: at once, unless everybody was told of it less than `delay` ago.
+    /// Schedules a push to all subscribers: at once, unless the last was less than `delay` ago.
     pub(super) fn everyone(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
         let due = self.paced.get(service).copied().unwrap_or(now).max(now).min(now + delay);
         self.merge(due, now, service, To::Everyone);
     }
 
-    /// The same for a change that is of no use to anybody if another one follows: it always waits.
+    /// Schedules a push to all subscribers after `delay`, for a change that the next one may supersede.
     pub(super) fn everyone_later(&mut self, now: Millis, delay: Millis, service: &ServiceKey) {
         self.merge(now + delay, now, service, To::Everyone);
         let Some(push) = self.pending.get_mut(service) else { return };
-        // also where an earlier change was about to be told
+        // Also postpone a push that is already pending.
         if push.due < push.since + delay {
             push.due = push.since + delay;
             self.by_time.entry(push.due).or_default().push(service.clone());
@@ -61,7 +60,7 @@ impl Pushes {
         self.merge(now + delay, now, service, To::These(BTreeSet::from([client.clone()])));
     }
 
-    /// The first due time stays, so that a steady stream of changes cannot postpone a push for ever (N261).
+    /// Keeps the earliest due time, so that a stream of changes cannot postpone a push forever (N261).
     fn merge(&mut self, due: Millis, since: Millis, service: &ServiceKey, more: To) {
         let Some(push) = self.pending.get_mut(service) else {
             self.pending.insert(service.clone(), Push { due, since, to: more });
@@ -83,7 +82,7 @@ impl Pushes {
         self.by_time.keys().next().copied()
     }
 
-    /// Takes out what is due. Whoever is told now is told again after `delay` at the earliest.
+    /// Removes the pushes that are due, and throttles their services for `delay`.
     pub(super) fn due(&mut self, now: Millis, delay: Millis) -> Vec<(ServiceKey, Push)> {
         let mut due = Vec::new();
         while let Some(entry) = self.by_time.first_entry().filter(|entry| *entry.key() <= now) {
@@ -118,7 +117,7 @@ mod tests {
         ServiceKey::new("", "", "orders")
     }
 
-    /// When everybody is told of changes at these times, each with the time of the first change that it tells of.
+    /// Returns the time of each push and of its earliest change, for changes at these times.
     fn told(changes: &[u64]) -> Vec<(u64, u64)> {
         let (mut pushes, mut told) = (Pushes::default(), Vec::new());
         for now in 0..5_000 {

@@ -1,4 +1,4 @@
-//! Who published what: publications by service, and by client which services they are in. Changed together.
+//! Publications and subscriptions, indexed by service and by client.
 
 use super::draft::{Draft, Overlays, seen};
 use super::effect::{Subscription, TargetId};
@@ -18,18 +18,18 @@ use std::hash::{BuildHasher, Hash};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-/// How this node knows when a client last spoke.
+/// How this node learned of a client's last activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Heard {
-    /// it spoke to this node
+    /// The client contacted this node.
     Here = 0,
-    /// it spoke to another node
+    /// The client contacted another member.
     Relayed = 1,
-    /// not at all: a guess, made when this node became its judge
+    /// Assumed when this node became the client's owner.
     Assumed = 2,
 }
 
-/// When a client spoke last, and how this node knows. Of a hundred thousand instances two fields would take 8 bytes more each.
+/// Time and source of a client's last activity, packed into one word to save 8 bytes per instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Sign(u64);
 
@@ -53,7 +53,7 @@ impl Sign {
     }
 }
 
-/// When a timer goes off, if there is one. Of a hundred thousand instances each [`Option`] of a time would take 8 bytes more.
+/// An optional time, 8 bytes smaller than `Option<Millis>`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Alarm(Option<NonZeroU64>);
 
@@ -67,27 +67,27 @@ impl Alarm {
     }
 }
 
-/// What one client has in one service.
+/// One client's instances in one service.
 #[derive(Clone, Debug)]
 pub(super) struct Publication {
     pub instances: Published,
-    /// last registration or beat
+    /// Last registration or heartbeat.
     pub beat: Sign,
-    /// the only beat timer of this publication that counts; none for those without beats
+    /// Deadline of the current heartbeat timer; other timers of this publication are stale.
     pub beat_due: Alarm,
-    /// its active check
+    /// Its health-check target.
     pub target: Option<TargetId>,
-    /// Of several publications of one instance, the one with the highest is listed. In a cluster it is the stamp of the
-    /// publication's version, so all members agree.
+    /// Of several publications of one instance, the one with the highest precedence is listed. In a cluster
+    /// this is the version's stamp, so all members agree.
     pub precedence: u64,
     /// The address or connection that it is charged to; none if another member accepted it, or if it is persistent.
     pub usage: Option<Arc<Usage>>,
 }
 
-/// See [`Publication::pulse`].
+/// The inputs of a publication's heartbeat timer.
 pub(super) struct Pulse {
     pub instance: Arc<Instance>,
-    /// last registration or beat
+    /// Last registration or heartbeat.
     pub last: Millis,
     pub armed: Alarm,
 }
@@ -103,12 +103,12 @@ impl Publication {
         self.instances.len().max(1)
     }
 
-    /// What its beat timer goes by; none without an instance.
+    /// Returns the inputs of the heartbeat timer, or `None` without an instance.
     pub(super) fn pulse(&self) -> Option<Pulse> {
         Some(Pulse { instance: self.instances.first()?.clone(), last: self.beat.at(), armed: self.beat_due })
     }
 
-    /// Its client spoke to this node.
+    /// Records direct contact.
     pub(super) fn hear(&mut self, now: Millis) {
         self.beat = Sign::new(now, Heard::Here);
     }
@@ -118,7 +118,6 @@ impl Publication {
         (Reverse(self.precedence), client)
     }
 
-    /// Whether all its instances have this health.
     pub(super) fn is(&self, healthy: bool) -> bool {
         self.instances.iter().all(|instance| instance.healthy == healthy)
     }
@@ -128,17 +127,16 @@ impl Publication {
 pub(super) struct Service {
     pub ephemeral: bool,
     pub publications: HashMap<ClientId, Publication>,
-    /// since when nobody publishes
     pub empty_since: Option<Millis>,
-    /// whether anybody has published since this node started
+    /// Whether it has had an instance since this node started.
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
-    /// none where the next list has to be made anew
+    /// `None` if the next list must be rebuilt.
     draft: Option<Draft>,
 }
 
 impl Service {
-    /// By client: in the same order on every member.
+    /// Returns the publications sorted by client, in the same order on every member.
     pub(super) fn sorted(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
         let mut all: Vec<_> = self.publications.iter().collect();
         all.sort_unstable_by_key(|(client, _)| *client);
@@ -163,7 +161,7 @@ impl Service {
         self.draft.as_ref().is_none_or(|draft| draft.instances.has_address(ip, port))
     }
 
-    /// A client has `new` in place of `gone`.
+    /// Replaces a client's instances in the draft.
     fn follow(&mut self, gone: &[Arc<Instance>], new: &[Arc<Instance>], overlays: Option<&Overlays>) {
         self.draft.take_if(|draft| !draft.follow(gone, new, overlays));
     }
@@ -171,12 +169,12 @@ impl Service {
 
 #[derive(Debug)]
 pub(super) struct Client {
-    /// when it was seen last; [`Heard::Here`] once it ever spoke to this node
+    /// The source is [`ContactSource::Direct`] once the client has ever contacted this node.
     pub seen: Sign,
-    /// the only idle timer of this client that counts; none for those without
+    /// Deadline of the current idle timer; other timers of this client are stale.
     pub idle_due: Alarm,
     pub services: Services,
-    /// none where there are none: few of those that publish have any
+    /// Boxed and optional, because few publishers subscribe.
     #[expect(clippy::box_collection, reason = "without the box each client would have the size of a map")]
     subscriptions: Option<Box<BTreeMap<ServiceKey, ChargedSubscription>>>,
 }
@@ -189,12 +187,11 @@ struct ChargedSubscription {
 }
 
 impl Client {
-    /// It spoke to this node.
+    /// Records direct contact.
     pub(super) fn hear(&mut self, now: Millis) {
         self.seen = Sign::new(now, Heard::Here);
     }
 
-    /// What it subscribed to.
     pub(super) fn subscriptions(&self) -> impl Iterator<Item = &Arc<Subscription>> {
         self.subscriptions.iter().flat_map(|all| all.values()).map(|one| &one.subscription)
     }
@@ -226,7 +223,7 @@ impl Client {
         self.subscriptions.take_if(|all| all.is_empty());
     }
 
-    /// Whether it publishes nothing and subscribes to nothing.
+    /// Returns whether the client has no publications and no subscriptions.
     pub(super) fn has_nothing(&self) -> bool {
         self.services.is_empty() && self.subscriptions.is_none()
     }
@@ -237,14 +234,14 @@ pub(super) struct Registry {
     pub services: ByService<Service>,
     pub clients: HashMap<ClientId, Client>,
     pub subscribers: ByService<BTreeMap<ClientId, Arc<Subscription>>>,
-    /// stored metadata, also of services that are gone for now
+    /// Stored metadata, including that of services that were removed from memory.
     pub metadata: ByService<Arc<ServiceMetadata>>,
     pub overlays: ByService<Overlays>,
-    /// services without publishers, for the cleaner
+    /// Services without publishers.
     pub empty: HashSet<ServiceKey>,
-    /// instances that are shown without being registered
+    /// Instances from before the restart that are listed without being registered.
     pub remembered: Remembered,
-    /// what counts against the quotas
+    /// What counts against the quotas.
     pub usage: UsageTable,
 }
 
@@ -277,7 +274,7 @@ fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publica
 }
 
 impl Registry {
-    /// The service, made now if it is new.
+    /// Returns the service, creating it if needed.
     pub(super) fn service(&mut self, now: Millis, key: &ServiceKey, ephemeral: bool) -> &mut Service {
         if !self.services.contains_key(key) {
             self.empty.insert(key.clone());
@@ -293,21 +290,21 @@ impl Registry {
         })
     }
 
-    /// `key` as it is in memory already: each client would keep one of its own.
+    /// Returns the stored copy of `key`, so that clients share one allocation.
     pub(super) fn own(&self, key: &ServiceKey) -> ServiceKey {
         let service = self.services.get_key_value(key).map(|(own, _)| own);
         let own = service.or_else(|| self.subscribers.get_key_value(key).map(|(own, _)| own));
         own.unwrap_or(key).clone()
     }
 
-    /// The service has to be looked at as a whole: overlays, or what is remembered of it, have changed.
+    /// Forces a rebuild of the service's list, after its overlays or last-known instances changed.
     pub(super) fn review(&mut self, key: &ServiceKey) {
         if let Some(service) = self.services.get_mut(key) {
             service.draft = None;
         }
     }
 
-    /// The client, made now if it is new, and seen now.
+    /// Returns the client, creating it if needed, and whether it is new. Updates its time of last contact.
     pub(super) fn client(&mut self, now: Millis, id: &ClientId) -> (&mut Client, bool) {
         let mut new = false;
         let client = self.clients.entry(id.clone()).or_insert_with(|| {
@@ -323,7 +320,7 @@ impl Registry {
         (client, new)
     }
 
-    /// Gives back the room of what has gone, once most of it is unused.
+    /// Shrinks the maps that are mostly unused.
     pub(super) fn give_back(&mut self) {
         self.usage.prune();
         shrink(&mut self.clients);
@@ -331,7 +328,7 @@ impl Registry {
         shrink(&mut self.subscribers);
     }
 
-    /// Puts a publication in place of the former one; answers what its beat timer goes by.
+    /// Inserts or replaces a publication, and returns the inputs of its heartbeat timer.
     pub(super) fn publish(
         &mut self,
         now: Millis,
@@ -351,7 +348,7 @@ impl Registry {
             self.empty.remove(key);
         }
         let (service, overlays) = (self.services.get_mut(key)?, self.overlays.get(key));
-        // What was remembered is not shown among persistent ones.
+        // Last-known instances are not listed in a persistent service.
         service.draft.take_if(|_| was_remembered && !ephemeral);
         service.ever_published = true;
         let other = service.publications.values().next().and_then(|other| other.instances.first());
@@ -372,7 +369,7 @@ impl Registry {
         pulse
     }
 
-    /// Takes a publication out.
+    /// Removes a publication.
     pub(super) fn unpublish(&mut self, now: Millis, id: &ClientId, key: &ServiceKey) -> Option<Publication> {
         let service = self.services.get_mut(key)?;
         let former = service.publications.remove(id)?;
@@ -394,7 +391,7 @@ impl Registry {
         Some(former)
     }
 
-    /// Gives all instances of a publication this health; answers whether that changed anything.
+    /// Sets the health of all instances of a publication, and returns whether anything changed.
     pub(super) fn turn(&mut self, id: &ClientId, key: &ServiceKey, healthy: bool) -> bool {
         let Some(service) = self.services.get_mut(key) else { return false };
         let Some(publication) = service.publications.get_mut(id).filter(|known| !known.is(healthy)) else {
@@ -422,17 +419,18 @@ impl Registry {
         self.services.get_mut(key)?.publications.get_mut(id)
     }
 
-    /// `instance` as readers see it.
+    /// Returns `instance` with its overlay applied.
     pub(super) fn seen(&self, key: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
         seen(self.overlays.get(key), instance)
     }
 
-    /// Overlays whose instance came (true) or went since this was asked last; none where that may be so of any.
+    /// Returns the overlays whose instance was added (`true`) or removed since the last call, or `None` if
+    /// that is unknown.
     pub(super) fn moved(&mut self, key: &ServiceKey) -> Option<BTreeMap<String, bool>> {
         Some(std::mem::take(&mut self.services.get_mut(key)?.draft.as_mut()?.moved))
     }
 
-    /// A fresh snapshot of a service: all instances, overlays on, also remembered ones.
+    /// Builds a snapshot of a service, with overlays and last-known instances.
     pub(super) fn snapshot(&mut self, key: &ServiceKey, revision: u64) -> Option<Arc<ServiceSnapshot>> {
         let of = |draft: &Draft, ephemeral| {
             let (metadata, instances) = (self.metadata.get(key).cloned(), draft.instances.clone());

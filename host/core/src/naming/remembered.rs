@@ -1,14 +1,12 @@
-//! What an earlier run of this node last knew, shown until its providers had the time to come back.
+//! Last-known instances from before a restart, served until their providers register again.
 //!
-//! After a start nobody is registered until clients have noticed and done it again. Until then, for
-//! [`Options::restart_hold`] at most, readers and subscribers are shown the ephemeral instances that were there
-//! before. They belong to nobody: no client owns one, no beat or check keeps it, no member is sent it, and numbers
-//! of registered instances do not count it. One that registers takes the place of its remembered twin; one that
-//! is deregistered goes; what is left when the hold is over goes, and subscribers are told.
+//! They are listed for at most [`Options::restart_hold`]. No client owns them, they are neither checked nor
+//! replicated, and they do not count as registered. A registration replaces the matching instance and a
+//! deregistration removes it. The rest are removed when the hold ends, and subscribers are notified.
 //!
-//! In a cluster this counts only when all members start at once: a node that has loaded the data of one that served
-//! all the time forgets what it remembered. What one member forgets because it is deregistered, others may show until
-//! the hold is over.
+//! In a cluster this matters only when all members restart together: a node that loads complete data from
+//! another member discards its last-known instances. A deregistration removes one only on the member that
+//! receives it.
 //!
 //! [`Options::restart_hold`]: super::Options::restart_hold
 
@@ -20,10 +18,10 @@ use arcstr::ArcStr;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// ip, port and cluster: what tells instances of a service apart.
+/// IP address, port and service cluster.
 type Place = (ArcStr, u16, ArcStr);
 
-/// Remembered instances by service. Empty when the hold is over, and then it costs nothing to ask.
+/// Last-known instances by service. Empty after the restart hold.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
     services: HashMap<ServiceKey, BTreeMap<Place, Arc<Instance>>>,
@@ -34,17 +32,14 @@ impl Remembered {
         self.services.is_empty()
     }
 
-    /// Whether there is one in `service`.
     pub(super) fn has(&self, service: &ServiceKey) -> bool {
         self.services.contains_key(service)
     }
 
-    /// How many there are.
     pub(super) fn count(&self) -> usize {
         self.services.values().map(BTreeMap::len).sum()
     }
 
-    /// Those of a service.
     pub(super) fn of(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
         self.services.get(service).into_iter().flat_map(BTreeMap::values)
     }
@@ -54,8 +49,8 @@ impl Remembered {
         all.insert(place(&instance), Arc::new(instance));
     }
 
-    /// `client` published `instances`: their twins go. A client of an address has one instance there, so that a
-    /// twin may have been in another cluster; connections are told apart by the cluster, too. Answers with the twins.
+    /// Removes and returns the instances that a registration replaces. An HTTP client has one instance per
+    /// address, so it matches any service cluster; a connection must match the cluster too.
     pub(super) fn returned(
         &mut self,
         client: &ClientId,
@@ -74,7 +69,7 @@ impl Remembered {
         twins
     }
 
-    /// Takes out what is at `ip:port` of a service; answers whether there was something.
+    /// Removes the instances at `ip:port`, and returns whether there were any.
     fn take(&mut self, service: &ServiceKey, ip: &str, port: u16) -> bool {
         let Some(all) = self.services.get_mut(service) else { return false };
         let found = take_address(all, &ip.into(), port);
@@ -82,7 +77,6 @@ impl Remembered {
         !found.is_empty()
     }
 
-    /// Takes out all of a service.
     pub(super) fn drop_service(&mut self, service: &ServiceKey) {
         self.services.remove(service);
     }
@@ -98,7 +92,7 @@ fn place(instance: &Instance) -> Place {
     (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
-/// Takes out what is at `ip:port`, in whichever cluster.
+/// Removes the instances at `ip:port` in all service clusters.
 fn take_address(all: &mut BTreeMap<Place, Arc<Instance>>, ip: &ArcStr, port: u16) -> Vec<Arc<Instance>> {
     let from: Place = (ip.clone(), port, "".into());
     let here =
@@ -108,8 +102,8 @@ fn take_address(all: &mut BTreeMap<Place, Arc<Instance>>, ip: &ArcStr, port: u16
 }
 
 impl Naming {
-    /// Shows the ephemeral instances that an earlier run of this node last knew, until they come back or the hold
-    /// after the start is over. To be called before anybody registers.
+    /// Lists last-known instances until they register again or the restart hold ends. Call this before any
+    /// registration.
     pub fn remember(&mut self, now: Millis, lists: impl IntoIterator<Item = (ServiceKey, Vec<Instance>)>) {
         if now >= self.hold_until() {
             return;
@@ -126,8 +120,8 @@ impl Naming {
         }
     }
 
-    /// Takes a remembered instance out because somebody deregistered it. Its list may become empty by that, which
-    /// is news, and not held.
+    /// Removes a last-known instance that was deregistered. If the list becomes empty, it is pushed without
+    /// being held.
     pub(super) fn forget(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
         if !self.registry.remembered.take(service, ip, port) {
             return;
@@ -139,7 +133,7 @@ impl Naming {
         }
     }
 
-    /// The hold is over: who is not back has gone.
+    /// Removes all last-known instances.
     pub(super) fn forget_all(&mut self, now: Millis) {
         if self.registry.remembered.is_empty() {
             return;
@@ -149,7 +143,7 @@ impl Naming {
         tracing::info!(
             services = left.services.len(),
             instances,
-            "not shown any more: they did not come back"
+            "removed last-known instances that did not register again"
         );
         for service in left.services.into_keys() {
             if !self.registry.services.contains_key(&service) {

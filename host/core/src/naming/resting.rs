@@ -1,17 +1,19 @@
-//! Targets that nobody checks, because checks are switched off or their cluster has no checker. They have no timer: looking at
-//! a million of them every two seconds took a whole core. Whatever may end their rest wakes them, and they are looked at anew.
+//! Parks targets whose checks are disabled.
+//!
+//! A parked target has no timer, because polling a million of them every two seconds takes a whole core. Any
+//! change that may enable its checks wakes it.
 
 use super::{Naming, TargetId, Timer};
 use crate::ids::ServiceKey;
 use crate::time::Millis;
 
 impl Naming {
-    /// The target whose time has just come gets no next one.
+    /// Parks a target whose timer has just fired.
     pub(super) fn rest(&mut self, id: TargetId, service: ServiceKey) {
         self.resting.entry(service).or_default().insert(id);
     }
 
-    /// Answers whether it rested.
+    /// Returns whether the target was parked.
     pub(super) fn end_rest(&mut self, id: TargetId) -> bool {
         let Some(service) = self.probes.get(id).map(|probe| &probe.service) else { return false };
         let Some(resting) = self.resting.get_mut(service) else { return false };
@@ -22,7 +24,7 @@ impl Naming {
         rested
     }
 
-    /// One that rests is due within its interval: not all at once.
+    /// Schedules a parked target at a random time within its interval.
     pub(super) fn wake(&mut self, now: Millis, id: TargetId) {
         if !self.end_rest(id) {
             return;
@@ -34,7 +36,7 @@ impl Naming {
         }
     }
 
-    /// The same for those of a service, or for all.
+    /// Wakes the targets of one service, or all.
     pub(super) fn wake_all(&mut self, now: Millis, service: Option<&ServiceKey>) {
         let ids: Vec<TargetId> = match service {
             Some(service) => self.resting.get(service).into_iter().flatten().copied().collect(),

@@ -1,9 +1,9 @@
-//! The services that a client publishes in.
+//! Compact set of the services in which a client publishes.
 
 use crate::ids::ServiceKey;
 use std::collections::HashSet;
 
-/// Mostly one, which needs no table: of a hundred thousand instances that is a tenth of their memory.
+/// Stores the usual single service inline, which saves a tenth of an instance's memory.
 #[derive(Debug, Default)]
 #[expect(clippy::box_collection, reason = "without the box each client would have the size of a set")]
 pub(super) enum Services {

@@ -1,4 +1,4 @@
-//! What readers see of a service: immutable, published whole, and how a query narrows it.
+//! Immutable snapshots of a service, and queries on them.
 
 use super::instances::Instances;
 use crate::ids::ServiceKey;
@@ -8,22 +8,22 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One service at one moment.
+/// A service at one point in time.
 #[derive(Debug, PartialEq)]
 pub struct ServiceSnapshot {
-    /// which service
+    /// The service.
     pub key: ServiceKey,
-    /// whether it holds ephemeral instances
+    /// Whether it holds ephemeral instances.
     pub ephemeral: bool,
-    /// grows with every change of this node's registry
+    /// Increases with every change of this node's registry.
     pub revision: u64,
-    /// stored metadata; none while nobody stored any, which switches selector and protection off (N111)
+    /// Stored metadata. Without it, the selector and the protection threshold do not apply (N111).
     pub metadata: Option<Arc<ServiceMetadata>>,
-    /// sorted by ip, port, cluster; operator overlays applied; the real health
+    /// The instances with overlays applied and their actual health.
     pub instances: Instances,
 }
 
-/// How the protection threshold works.
+/// When the protection threshold applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protection {
@@ -36,63 +36,63 @@ pub enum Protection {
     Off,
 }
 
-/// What a reader asks for.
+/// Parameters of an instance query.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Query<'a> {
-    /// comma list of cluster names; blank means all
+    /// Comma-separated service clusters; empty means all.
     pub clusters: &'a str,
-    /// leave unhealthy instances out
+    /// Exclude unhealthy instances.
     pub healthy_only: bool,
-    /// leave disabled instances out
+    /// Exclude disabled instances.
     pub enabled_only: bool,
-    /// how the threshold works
+    /// When the protection threshold applies.
     pub protection: Protection,
 }
 
-/// The answer to a query.
+/// The result of a query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Selected {
-    /// in the order of the snapshot
+    /// The instances, in snapshot order.
     pub instances: Vec<Arc<Instance>>,
-    /// too few are healthy: all are to be shown as healthy (`reachProtectionThreshold`)
+    /// Whether all must be reported as healthy because too few are (`reachProtectionThreshold`).
     pub protected: bool,
 }
 
-/// The step of a query at which an instance is left out. Source of their order: Nacos `ServiceUtil`.
+/// The step of a query that excludes an instance. Source of the order: Nacos `ServiceUtil`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// it is of another cluster
+    /// It is in another service cluster.
     Clusters,
-    /// an operator or its client disabled it
+    /// An operator or its client disabled it.
     Disabled,
-    /// only healthy ones were asked for
+    /// Only healthy instances were requested.
     Unhealthy,
 }
 
-/// What the protection threshold was compared with.
+/// The evaluation of a protection threshold.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Threshold {
-    /// of the service, 0 to 1
+    /// The service's threshold, 0 to 1.
     pub threshold: f32,
-    /// how many are healthy
+    /// Number of healthy instances.
     pub healthy: usize,
-    /// of how many that are left after the steps
+    /// Number of instances that were not excluded.
     pub of: usize,
-    /// all are to be shown as healthy
+    /// Whether all must be reported as healthy.
     pub reached: bool,
 }
 
-/// Why a query finds what it finds.
+/// Explains the result of a query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Judged {
-    /// for each instance of the snapshot, in its order: where it was left out; none for those that are found
+    /// For each instance of the snapshot, the step that excluded it, if any.
     pub left_out: Vec<Option<Step>>,
-    /// the protection threshold; none where it is not looked at
+    /// The protection threshold, if it was evaluated.
     pub threshold: Option<Threshold>,
 }
 
 impl Query<'_> {
-    /// The only place where it is decided who is on a list.
+    /// The only place that decides whether an instance is listed.
     fn leaves_out(&self, clusters: &Clusters<'_>, instance: &Instance) -> Option<Step> {
         if !clusters.contain(&instance.cluster) {
             return Some(Step::Clusters);
@@ -105,12 +105,12 @@ impl Query<'_> {
 }
 
 impl ServiceSnapshot {
-    /// A service that nobody knows.
+    /// Returns the snapshot of an unknown service.
     pub fn empty(key: ServiceKey, revision: u64) -> Self {
         Self { key, ephemeral: true, revision, metadata: None, instances: Instances::default() }
     }
 
-    /// The instances that `query` asks for.
+    /// Returns the instances that match `query`.
     pub fn select(&self, query: &Query<'_>) -> Selected {
         let clusters = Clusters::parse(query.clusters);
         let keep = |i: &&Arc<Instance>| query.leaves_out(&clusters, i).is_none();
@@ -119,7 +119,7 @@ impl ServiceSnapshot {
         Selected { instances, protected }
     }
 
-    /// Why [`Self::select`] answers what it answers: made with the same rules, kept for nobody.
+    /// Explains the result of [`Self::select`], using the same rules.
     pub fn judge(&self, query: &Query<'_>) -> Judged {
         let clusters = Clusters::parse(query.clusters);
         let left_out: Vec<_> = self.instances.iter().map(|i| query.leaves_out(&clusters, i)).collect();
@@ -128,8 +128,8 @@ impl ServiceSnapshot {
         Judged { threshold: self.threshold(&instances, query.protection), left_out }
     }
 
-    /// Whether `instances` of this service are too few to believe the unhealthy ones; none where the threshold
-    /// is not looked at: nobody stored metadata (N111), there are no instances (N113), or protection is off.
+    /// Evaluates the protection threshold. Returns `None` without stored metadata (N111), without instances
+    /// (N113), or if protection is off.
     fn threshold(&self, instances: &[Arc<Instance>], mode: Protection) -> Option<Threshold> {
         let metadata = self.metadata.as_ref()?;
         if instances.is_empty() || mode == Protection::Off {
@@ -147,7 +147,7 @@ impl ServiceSnapshot {
         Some(Threshold { threshold, healthy, of: instances.len(), reached })
     }
 
-    /// Names of the clusters that have instances, with how many.
+    /// Returns the number of instances in each service cluster.
     pub fn clusters(&self) -> BTreeMap<&str, usize> {
         let mut clusters = BTreeMap::new();
         for instance in &self.instances {
@@ -156,12 +156,12 @@ impl ServiceSnapshot {
         clusters
     }
 
-    /// How many instances are healthy, disabled ones included.
+    /// Returns the number of healthy instances, including disabled ones.
     pub fn healthy_count(&self) -> usize {
         self.instances.iter().filter(|i| i.healthy).count()
     }
 
-    /// The instance at `ip:port` in `cluster`.
+    /// Returns the instance at `ip:port` in `cluster`.
     pub fn find(&self, ip: &str, port: u16, cluster: &str) -> Option<&Arc<Instance>> {
         self.instances.get((ip, port, cluster))
     }

@@ -1,4 +1,4 @@
-//! The rules of the naming state, by given inputs and times.
+//! Tests of the naming state in virtual time.
 
 use super::*;
 use crate::cluster::{NodeId, View};
@@ -18,7 +18,7 @@ mod remembered;
 mod resting;
 mod warnings;
 
-/// A naming state with its rows and what came out of it.
+/// A naming state with its rows and recorded effects.
 struct Node {
     naming: Naming,
     rows: MemoryRows,
@@ -42,7 +42,7 @@ impl Node {
         }
     }
 
-    /// One step, then everything it leads to; proposals commit at once.
+    /// Runs one step and executes its effects. Proposals commit at once.
     fn step<T>(&mut self, step: impl FnOnce(&mut Naming, Millis) -> T) -> T {
         let answer = step(&mut self.naming, self.now);
         loop {
@@ -408,7 +408,7 @@ fn after_the_hold_subscribers_of_a_service_without_providers_are_told_once() {
     node.run_to(59_900);
     assert_eq!(node.pushes, []);
     assert_eq!(node.naming.counters().held_services, 1);
-    // an ip:port client would be forgotten by now: it subscribes again, as one that polls does
+    // An HTTP subscriber would have expired by now, so it subscribes again, like a polling client.
     node.subscribe("");
     node.run_to(61_000);
     assert_eq!(node.pushes.iter().map(|push| push.1.len()).collect::<Vec<_>>(), [0]);
@@ -464,7 +464,7 @@ fn a_client_that_goes_and_comes_back_leaves_nothing_behind() {
         }
         assert_eq!((node.shown().len(), node.naming.counters().clients), (1, 1));
     }
-    // those of the last 180 s are still to come
+    // Timers from the last 180 s are still pending.
     assert!(timers.iter().all(|timers| *timers <= 10), "{timers:?}");
 }
 
@@ -512,7 +512,7 @@ fn n087_an_overlay_stays_when_the_return_of_its_instance_is_pushed_at_once() {
     node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
     node.subscribe("");
     node.run_to(5_000);
-    // as in a node, where what is due is done in the turn of the request
+    // A real node also runs due timers while it handles a request.
     node.step(|naming, now| {
         naming.register(now, &client, &web(), at(80)).unwrap();
         naming.tick(now);
@@ -607,7 +607,7 @@ fn n283_n285_n301_a_refused_target_turns_at_once_and_needs_three_passes_to_retur
         assert_eq!(node.shown(), [(80, passes == 3)]);
     }
     let Some(Row::Instance(row)) = node.rows.0.values().next() else { unreachable!() };
-    assert!(row.healthy, "the turn was written durably");
+    assert!(row.healthy, "the transition was stored");
 }
 
 #[test]
@@ -623,7 +623,7 @@ fn inconclusive_checks_never_turn_an_instance() {
     assert_eq!(explained.probe.unwrap().inconclusive, 20);
 }
 
-/// A member of three that checks the one instance, and asks both others before it calls it unhealthy.
+/// Returns a member of three that checks one instance and asks both others for a second opinion.
 fn careful() -> Node {
     careful_with(Layer::default())
 }
@@ -652,11 +652,11 @@ fn fails_twice(node: &mut Node) {
 fn others_are_asked_before_an_instance_is_unhealthy_and_can_save_it() {
     let mut node = careful();
     fails_twice(&mut node);
-    assert!(node.shown()[0].1, "nobody has confirmed it yet");
+    assert!(node.shown()[0].1, "not confirmed yet");
     let (id, members) = node.asked.pop().unwrap();
     assert_eq!(members.iter().copied().collect::<BTreeSet<_>>(), [NodeId(2), NodeId(3)].into());
     fails_twice(&mut node);
-    assert!(node.asked.is_empty(), "they are asked once at a time");
+    assert!(node.asked.is_empty(), "only one request is pending at a time");
     node.step(|naming, _| naming.opinions(id, &[Outcome::Passed, Outcome::Inconclusive]));
     assert!(node.shown()[0].1);
     let port = node.shown()[0].0;
@@ -671,7 +671,7 @@ fn others_are_asked_before_an_instance_is_unhealthy_and_can_save_it() {
         until_probe(&mut node);
         node.report(Outcome::Passed);
     });
-    assert!(node.shown()[0].1, "to be healthy again needs nobody else");
+    assert!(node.shown()[0].1, "recovery needs no confirmation");
 }
 
 #[test]

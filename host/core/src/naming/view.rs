@@ -1,4 +1,4 @@
-//! What operators are shown.
+//! Read-only views of the naming state for operators.
 
 use super::registry::Heard;
 use super::{Naming, ProbeState, Subscription};
@@ -9,84 +9,84 @@ use crate::instance::Instance;
 use crate::time::Millis;
 use std::sync::Arc;
 
-/// Services whose warnings are told with the other numbers.
+/// Maximum number of services in [`NamingCounters::warned`].
 const WARNED: usize = 1_000;
 
-/// Numbers of the whole node.
+/// Statistics of the naming state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counters {
-    /// services
+    /// Services.
     pub services: usize,
-    /// published instances
+    /// Registered instances.
     pub instances: usize,
-    /// subscriptions
+    /// Subscriptions.
     pub subscriptions: usize,
-    /// clients of every kind
+    /// Clients of every kind.
     pub clients: usize,
-    /// clients that are connections
+    /// Clients that are gRPC connections.
     pub connections: usize,
-    /// ip:port clients with ephemeral instances or UDP subscriptions
+    /// HTTP clients with ephemeral instances or UDP subscriptions.
     pub ephemeral_addresses: usize,
-    /// ip:port clients with persistent instances
+    /// HTTP clients with persistent instances.
     pub persistent_addresses: usize,
-    /// targets of active checks
+    /// Health-check targets.
     pub targets: usize,
-    /// checks running now
+    /// Running probes.
     pub checks_running: usize,
-    /// checks waiting for room
+    /// Probes queued behind a concurrency limit.
     pub checks_waiting: usize,
-    /// targets that are held unhealthy because they flap
+    /// Targets held unhealthy by flap damping.
     pub damped: usize,
-    /// how often one began to be held
+    /// Number of times that suppression began.
     pub damped_total: u64,
-    /// services with targets that are passed with a warning, and how many; at most 1,000 services
+    /// Number of targets with a warning, for at most 1,000 services.
     pub warned: Vec<(ServiceKey, usize)>,
-    /// checks that were due while the former one still ran
+    /// Probes skipped because the previous one was still running.
     pub checks_overlapped: u64,
-    /// pushes of empty lists held back because nobody has registered since the start
+    /// Pushes of empty lists held back during the restart hold.
     pub held_empty_pushes: u64,
-    /// services whose empty list is being held back now
+    /// Services whose empty list is currently held back.
     pub held_services: usize,
-    /// instances that are shown because an earlier run of this node knew them, and that are not registered
+    /// Last-known instances that have not registered again.
     pub remembered: usize,
 }
 
-/// Who published an instance.
+/// An instance with its publisher.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PublisherView {
-    /// the client
+    /// The publishing client.
     pub client: ClientId,
-    /// the service
+    /// The service.
     pub service: ServiceKey,
-    /// what it published, without overlay
+    /// The instance as registered, without its overlay.
     pub instance: Arc<Instance>,
 }
 
-/// Why an instance has the health it has.
+/// Explains the health of an instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Explanation {
-    /// as readers see it
+    /// The instance with its overlay applied.
     pub instance: Arc<Instance>,
-    /// which checker is in force; none for an ephemeral instance that is not checked
+    /// The effective checker; `None` for an ephemeral instance that is not checked.
     pub checker: Option<String>,
-    /// numbers of the check
+    /// Parameters of the check.
     pub profile: Profile,
-    /// where each comes from
+    /// The origin of each parameter.
     pub origins: Vec<Origin>,
-    /// state of the check
+    /// State of the check.
     pub probe: Option<ProbeState>,
-    /// whether this node is the one that checks or listens to it; what others see of it is not known here
+    /// Whether this node probes the instance or tracks its heartbeats. Other members' state is not included.
     pub judged_here: bool,
-    /// the member that does, where it is another one; which member holds a connection is not known here
+    /// The responsible member, if it is another one. Unknown for connections.
     pub judged_by: Option<NodeId>,
-    /// milliseconds since the last beat or registration
+    /// Time since the last heartbeat or registration.
     pub silent: Millis,
-    /// when this was so
+    /// Time of this explanation.
     pub at: Millis,
 }
 
 impl Naming {
-    /// Numbers of the whole node.
+    /// Returns the statistics of this node.
     pub fn counters(&self) -> Counters {
         let mut counters = Counters {
             services: self.registry.services.len(),
@@ -133,7 +133,8 @@ impl Naming {
         (clients, own.map(|(_, publication)| publication.instances.len()).sum())
     }
 
-    /// An address with instances belongs to its owner; a connection or a mere subscriber to the member that it talks to.
+    /// An HTTP client with instances belongs to its owner; a connection or a subscriber to the member that it
+    /// contacts.
     fn is_responsible_for(&self, id: &ClientId) -> bool {
         let Some(client) = self.registry.clients.get(id) else { return false };
         match id {
@@ -142,7 +143,7 @@ impl Naming {
         }
     }
 
-    /// All clients, in no particular order.
+    /// Returns all clients, unordered.
     pub fn clients(&self) -> Vec<ClientId> {
         self.registry.clients.keys().cloned().collect()
     }
@@ -163,12 +164,12 @@ impl Naming {
         })
     }
 
-    /// When a client last spoke; none when there is no such client.
+    /// Returns the time of a client's last activity, if the client exists.
     pub fn last_seen(&self, client: &ClientId) -> Option<Millis> {
         self.registry.clients.get(client).map(|client| client.seen.at())
     }
 
-    /// What a client published; none when there is no such client.
+    /// Returns a client's instances, if the client exists.
     pub fn published_by(&self, id: &ClientId) -> Option<Vec<PublisherView>> {
         let client = self.registry.clients.get(id)?;
         let views = client.services.iter().flat_map(|key| {
@@ -180,23 +181,23 @@ impl Naming {
         Some(views.collect())
     }
 
-    /// What a client subscribed to; none when there is no such client.
+    /// Returns a client's subscriptions, if the client exists.
     pub fn subscribed_by(&self, id: &ClientId) -> Option<Vec<Arc<Subscription>>> {
         Some(self.registry.clients.get(id)?.subscriptions().cloned().collect())
     }
 
-    /// Who publishes into a service.
+    /// Returns the instances of a service with their publishers.
     pub fn publishers(&self, service: &ServiceKey) -> Vec<PublisherView> {
         let Some(known) = self.registry.services.get(service) else { return Vec::new() };
         known.sorted().flat_map(|(id, p)| p.instances.iter().map(|i| view(id, service, i))).collect()
     }
 
-    /// Who subscribes to a service.
+    /// Returns the subscriptions to a service.
     pub fn subscribers(&self, service: &ServiceKey) -> Vec<Arc<Subscription>> {
         self.registry.subscribers.get(service).map(|all| all.values().cloned().collect()).unwrap_or_default()
     }
 
-    /// Why the instance at `ip:port` has the health it has; none when there is none.
+    /// Explains the health of the instance at `ip:port`, if it exists.
     pub fn explain(&self, now: Millis, service: &ServiceKey, ip: &str, port: u16) -> Option<Explanation> {
         let publications = &self.registry.services.get(service)?.publications;
         let here = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;

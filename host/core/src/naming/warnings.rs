@@ -1,5 +1,4 @@
-//! Instances that their check passes with a warning: told to operators when it begins and ends, and to consumers where the service
-//! asks for it.
+//! Check warnings: logged when they begin and end, and published as metadata if the service opts in.
 
 use super::effect::TargetId;
 use super::{Check, Naming};
@@ -10,7 +9,7 @@ use crate::plugin::{Outcome, Verdict};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// How many targets of each service there are with a warning; none is not kept.
+/// Number of targets with a warning, for each service that has any.
 #[derive(Debug, Default)]
 pub(super) struct Warned(BTreeMap<ServiceKey, usize>);
 
@@ -25,21 +24,21 @@ impl Warned {
         }
     }
 
-    /// At most `most` services with their numbers.
+    /// Returns the counts of at most `max` services.
     pub(super) fn first(&self, most: usize) -> Vec<(ServiceKey, usize)> {
         self.0.iter().take(most).map(|(service, count)| (service.clone(), *count)).collect()
     }
 }
 
 impl Naming {
-    /// Whether consumers see a warning in its metadata.
+    /// Returns whether the instance's metadata shows a warning.
     pub(super) fn shows_warning(&self, service: &ServiceKey, instance: &Instance) -> bool {
         let overlays = self.registry.overlays.get(service);
         let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
         overlay.is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some())
     }
 
-    /// Takes in what a check that this node makes has concluded.
+    /// Updates the warning state from a local verdict.
     pub(super) fn warn(
         &mut self,
         id: TargetId,
@@ -52,9 +51,9 @@ impl Naming {
         let address = || instance.address();
         match self.probes.conclude(id, *outcome, check.profile.rise) {
             Some(true) => {
-                tracing::warn!(%service, address = address(), code, reason = message, "passed with a warning");
+                tracing::warn!(%service, address = address(), code, reason = message, "health check passed with a warning");
             }
-            Some(false) => tracing::info!(%service, address = address(), "the warning is over"),
+            Some(false) => tracing::info!(%service, address = address(), "health check warning cleared"),
             None => {}
         }
         let is_warned = self.probes.get(id).is_some_and(|probe| probe.warned > 0);
@@ -67,7 +66,7 @@ impl Naming {
         }
     }
 
-    /// Has readers of the service see the code of a warning, or no longer. A second code does not replace the first.
+    /// Publishes or clears a warning's code. A second code does not replace the first.
     pub(super) fn show_warning(&mut self, service: &ServiceKey, instance: &Instance, code: Option<&str>) {
         let is_asked_for = || {
             let metadata = self.registry.metadata.get(service);

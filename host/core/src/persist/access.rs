@@ -1,4 +1,4 @@
-//! What a command does to users, roles and keys.
+//! Applies commands to users, roles and API keys.
 
 use super::{Change, Reply, Row, RowKey, Rows, put, remove};
 use crate::access::{ADMINISTRATOR, AccessKey, AccessRow, Act, Role, User};
@@ -8,7 +8,7 @@ fn key(key: AccessKey) -> RowKey {
     RowKey::Access(key)
 }
 
-/// Reads the rows, and keeps those that are changed.
+/// Buffers changes on top of the stored rows.
 struct Draft<'r, R> {
     rows: &'r R,
     changed: BTreeMap<AccessKey, Option<AccessRow>>,
@@ -43,7 +43,7 @@ impl<R: Rows> Draft<'_, R> {
         self.changed.insert(AccessKey::User(name.to_owned()), Some(AccessRow::User(user)));
     }
 
-    /// A role that nobody has is gone, with what it was allowed: whoever is given one of that name later does not inherit it.
+    /// Deletes a role without users, so that a later role of the same name does not inherit its permissions.
     fn put_role(&mut self, name: &str, role: Role) {
         let row = (!role.users.is_empty()).then_some(AccessRow::Role(role));
         self.changed.insert(AccessKey::Role(name.to_owned()), row);
@@ -162,10 +162,10 @@ impl<R: Rows> Draft<'_, R> {
     }
 }
 
-/// What `act` does to `rows`.
+/// Computes the reply and the row changes for `act`.
 ///
 /// # Errors
-/// Those of reading `rows`.
+/// Fails if `rows` cannot be read.
 pub(super) fn run<R: Rows>(rows: &R, act: &Act) -> Result<(Reply, Vec<Change>), R::Error> {
     let mut draft = Draft { rows, changed: BTreeMap::new() };
     let reply = draft.act(act)?;

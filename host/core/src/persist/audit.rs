@@ -1,4 +1,4 @@
-//! The record of changes, as it is written, and what it says of the rows.
+//! Writes audit log entries and describes row changes for them.
 
 use super::{Change, Command, Reply, Row, RowKey, Rows, apply, put, remove};
 use crate::access::{AccessKey, AccessRow, MachineKey, Role};
@@ -8,24 +8,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Entries that are kept of each record; the oldest go.
+/// Maximum number of entries per log. The oldest are evicted.
 const KEPT: u64 = 50_000;
-/// Rows that one entry tells of, and fields of each.
 const MOST_ROWS: usize = 20;
 const MOST_FIELDS: usize = 20;
 /// Maximum length in bytes of the permissions, users or roles that one field lists as added or removed.
 const MAX_LIST_DIFF_BYTES: usize = 16 * 1024;
-/// Fields whose values nobody is to read here: a checker's settings may hold a password.
+/// Fields whose values are redacted. A checker's settings may contain a password.
 const SECRET: [&str; 6] = ["password", "digest", "epoch", "settings", "tokens", "secret"];
-/// What stands for them.
 const HIDDEN: &str = "(hidden)";
 
-/// A command and who gave it.
+/// A command with its audit log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Recorded {
-    /// the entry
+    /// The entry.
     pub entry: Entry,
-    /// none where only the entry is written
+    /// `None` to write only the entry.
     pub command: Option<Command>,
 }
 
@@ -44,11 +42,11 @@ pub const fn ends_of(book: Book) -> RowKey {
     }
 }
 
-/// Carries out the command and writes the entry, where something was changed. Of turns of health each has an entry, so that what
-/// is kept of them is bounded, however many come at once.
+/// Applies the command and writes the entry if it changed anything. Each health transition gets its own
+/// entry, so the log's size is bounded regardless of batch size.
 ///
 /// # Errors
-/// Those of reading `rows`.
+/// Fails if `rows` cannot be read.
 pub(super) fn run<R: Rows>(
     rows: &R,
     recorded: &Recorded,
@@ -73,7 +71,7 @@ pub(super) fn run<R: Rows>(
     for entry in entries {
         changes.push(put(entry_of(book, ends.next), Row::Audit(Box::new(entry))));
         ends.next += 1;
-        // More than one only where a release keeps fewer than the one before.
+        // Evicts two only after a release has lowered the limit.
         for _ in 0..2 {
             if ends.next - ends.first > KEPT {
                 changes.push(remove(entry_of(book, ends.first)));
@@ -90,10 +88,10 @@ fn one_by_one(entry: &Entry) -> Vec<Entry> {
     entry.altered.iter().map(one).collect()
 }
 
-/// What `command` would change in `rows`, for the record.
+/// Describes what `command` would change, for the audit log. Also returns the number of omitted rows.
 ///
 /// # Errors
-/// Those of reading `rows`.
+/// Fails if `rows` cannot be read.
 pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<Altered>, u32), R::Error> {
     let (_, changes) = apply(rows, command)?;
     let named = || changes.iter().filter_map(|change| Some((name(&change.key)?, change)));
@@ -108,7 +106,7 @@ pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<Altered>, u
     Ok((altered, u32::try_from(named().count().saturating_sub(MOST_ROWS)).unwrap_or(u32::MAX)))
 }
 
-/// A row as people call it; none of one that only goes along with another.
+/// Returns the display name of a row, or `None` for an auxiliary row.
 fn name(key: &RowKey) -> Option<String> {
     Some(match key {
         RowKey::Labels => "labels of subscribers".into(),
@@ -139,7 +137,7 @@ fn name(key: &RowKey) -> Option<String> {
     })
 }
 
-/// Every value of a row, by its path.
+/// Flattens a row into values by dotted path.
 fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
     let text = match row {
@@ -149,13 +147,13 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             row => serde_json::to_string(row),
         },
         Some(Row::Config(config)) => {
-            // Where its past is kept is nothing that somebody did.
+            // History bookkeeping is not a user's change.
             let config = Config { appended: Vec::new(), ..(**config).clone() };
             serde_json::to_string(&Row::Config(Box::new(config)))
         }
         Some(row) => serde_json::to_string(row),
     };
-    // By way of text, so that short numbers stay short. Both are kinds of a row, which say in front which.
+    // Going through text keeps `f32` values short. Both row enums are externally tagged; the tag is skipped.
     if let Ok(Value::Object(row)) = serde_json::from_str(&text.unwrap_or_default()) {
         row.values().for_each(|value| collect(String::new(), value, &mut all));
     }

@@ -1,4 +1,4 @@
-//! What publishing, removing and declaring does to the rows.
+//! Applies commands to configurations and namespaces.
 
 use super::past::Journal;
 use super::{Change, Chunks, Command, Reply, Row, RowKey, Rows, put, remove, upload};
@@ -8,7 +8,7 @@ use crate::config::{
 };
 
 impl Edit {
-    /// The command that does it, for the oldest release that can.
+    /// Wraps the edit in the command with the lowest level that supports it.
     pub fn command(self) -> Command {
         let command = match &self.act {
             Act::Commit { .. } | Act::Purge { .. } | Act::Annotate { .. } => Command::ChunkedConfig,
@@ -21,7 +21,7 @@ impl Edit {
 
 type Changes = (Reply, Vec<Change>);
 
-/// What the acts that publish have in common.
+/// Fields common to all publish operations.
 struct Publication<'a> {
     md5: Md5,
     given: &'a Given,
@@ -35,7 +35,7 @@ impl<'a> Publication<'a> {
     }
 }
 
-/// What `edit` does to `rows`.
+/// Computes the reply and the row changes for `edit`.
 pub(super) fn edit<R: Rows>(rows: &R, edit: &Edit) -> Result<Changes, R::Error> {
     match &edit.act {
         Act::Publish { text, md5, given, gray, only_if } => {
@@ -210,7 +210,7 @@ fn content_of<R: Rows>(rows: &R, key: &ConfigKey, gray: &str) -> Result<Row, R::
     })
 }
 
-/// The version that a publication makes, after the one `before`.
+/// Builds the new version, inheriting omitted metadata from `before`.
 fn published(edit: &Edit, before: Option<&Version>, given: &Given, md5: Md5, size: u64) -> Version {
     let tags =
         given.tags.clone().unwrap_or_else(|| before.map_or(Vec::new(), |before| before.tags().to_vec()));
@@ -229,7 +229,7 @@ fn published(edit: &Edit, before: Option<&Version>, given: &Given, md5: Md5, siz
     }
 }
 
-/// What `act` does to the namespace `id`.
+/// Computes the reply and the row changes for an operation on namespace `id`.
 pub(super) fn namespace<R: Rows>(rows: &R, id: &str, act: &NamespaceAct) -> Result<Changes, R::Error> {
     let key = RowKey::Namespace(id.to_owned());
     let is_there = rows.get(&key)?.is_some();
@@ -260,7 +260,7 @@ mod tests {
         Command::Config(Box::new(edit))
     }
 
-    /// The first byte of a text stands for its MD5.
+    /// Fake MD5 made from the first byte.
     fn md5(text: &str) -> Md5 {
         Md5([text.as_bytes()[0]; 16])
     }
@@ -443,7 +443,7 @@ mod tests {
         let publish = publish.command();
         assert_eq!((publish.level(), rows.run(&publish)), (2, (Reply::Torn, Vec::new())));
         commands.iter().for_each(|command| assert_eq!(rows.run(command).0, Reply::Done));
-        // a piece of another text came late
+        // A piece of an earlier upload arrives late.
         let mut torn = rows.clone();
         torn.run(&Pieces::of("1-0".into(), 6, &["late"]).1[0]);
         assert_eq!(torn.run(&publish).0, Reply::Torn);

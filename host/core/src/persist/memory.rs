@@ -1,4 +1,4 @@
-//! Rows without a store.
+//! In-memory rows.
 
 use super::{Change, Command, Reply, Row, RowKey, Rows, apply};
 use crate::config::ConfigKey;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub struct MemoryRows(pub BTreeMap<RowKey, Row>);
 
 impl MemoryRows {
-    /// Applies `command` and keeps what it changes.
+    /// Applies `command` and stores its changes.
     pub fn run(&mut self, command: &Command) -> (Reply, Vec<Change>) {
         let Ok((reply, changes)) = apply(self, command);
         for Change { key, row } in changes.clone() {

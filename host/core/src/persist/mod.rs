@@ -1,10 +1,9 @@
-//! What is kept durably, and the one function that decides what a command does to it.
+//! The replicated state machine: rows, commands, and the function that applies them.
 //!
-//! The rows are the truth for persistent instances, service metadata, operator overlays, switches, the versions of plugins,
-//! configurations and namespaces, users and their rights, and the record of who changed what.
-//! [`apply`] reads rows and a command and answers with the rows that change: no clock, no randomness, no
-//! I/O, so that every node that applies the same commands holds the same rows. The naming state follows the
-//! changes and is rebuilt from the rows at a start.
+//! The rows are the source of truth for persistent instances, service metadata, overlays, switches, plugin
+//! versions, configurations, namespaces, users, permissions and the audit log. [`apply`] is deterministic (no
+//! clock, randomness or I/O), so nodes that apply the same commands have the same rows. The naming state
+//! follows the changes and is rebuilt from the rows at startup.
 
 mod access;
 mod audit;
@@ -37,74 +36,74 @@ use crate::switches::Switches;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Which row.
+/// Key of a row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RowKey {
-    /// labels of subscribers; one row
+    /// Labels of subscribers; one row.
     Labels,
-    /// the node-wide switches; one row
+    /// The node-wide switches; one row.
     Switches,
-    /// metadata of a service
+    /// Metadata of a service.
     Service(ServiceKey),
-    /// a persistent instance of a service: `ip:port`
+    /// A persistent instance of a service: `ip:port`.
     Instance(ServiceKey, String),
-    /// an operator's overlay: `ip:port:cluster`
+    /// An operator's overlay: `ip:port:cluster`.
     Overlay(ServiceKey, String),
-    /// the wanted versions of a plugin, by its name
+    /// Desired versions of a plugin, by name.
     Plugin(PluginKind, String),
-    /// a configuration, without its texts
+    /// A configuration, without its content.
     Config(ConfigKey),
-    /// the text of a configuration, or of a gray version of it, by that one's name
+    /// Content of a configuration, by gray version name (empty for the formal version).
     ConfigText(ConfigKey, String),
-    /// a record of a configuration's past, by its number
+    /// A history record, by configuration and id.
     Past(ConfigKey, u64),
-    /// its text
+    /// Content of a history record.
     PastText(u64),
-    /// whose it is, or the record itself
+    /// Locator of a history record, or the appended record itself.
     PastPlace(u64),
-    /// what is counted of configurations; one row
+    /// Configuration counters; one row.
     ConfigCounters,
-    /// a namespace that was declared, by its id
+    /// A namespace that was declared, by its id.
     Namespace(String),
-    /// who may do what
+    /// Users, roles and API keys.
     Access(AccessKey),
-    /// an entry of the record of changes, by its number
+    /// An audit log entry, by number.
     Audit(u64),
-    /// which entries there are; one row
+    /// Range of retained audit log entries; one row.
     AuditEnds,
-    /// how the health of an instance turned, by its number
+    /// A health transition entry, by number.
     Turn(u64),
-    /// which of these there are; one row
+    /// Range of retained health transition entries; one row.
     TurnEnds,
-    /// how many configurations there may be
+    /// A configuration quota.
     Quota(Scope),
-    /// an upload that is under way, by its id
+    /// An upload that is under way, by its id.
     Upload(u64),
-    /// a chunk of large content: id of its upload, and its number
+    /// A chunk of large content: id of its upload, and its number.
     Chunk(u64, u32),
 }
 
-/// What push filters are told of subscribers, by their network.
+/// Subscriber labels by network, passed to push filters.
 pub type Labels = BTreeMap<String, BTreeMap<String, String>>;
 
-/// Networks that may have labels.
+/// Maximum number of networks with labels.
 pub const MOST_NETWORKS: usize = 1_024;
 
-/// Who is concerned with a row: it gets the changes of these and of no others.
+/// The subsystem that is notified of a row's changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
-    /// services, instances, switches, plugins
+    /// Services, instances, switches, plugins.
     Naming,
-    /// configurations and namespaces
+    /// Configurations and namespaces.
     Config,
-    /// users and their rights
+    /// Users and permissions.
     Access,
-    /// nobody: the record of changes is read when somebody asks
+    /// No subscriber: the audit log is read on demand.
     Audit,
 }
 
 impl RowKey {
-    /// Whose row it is.
+    /// Returns the subsystem that owns the row.
     pub const fn family(&self) -> Family {
         match self {
             Self::Labels
@@ -129,60 +128,60 @@ impl RowKey {
     }
 }
 
-/// What is in a row.
+/// Value of a row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Row {
-    /// in [`RowKey::Labels`]
+    /// In [`RowKey::Labels`].
     Labels(Labels),
-    /// in [`RowKey::Switches`]
+    /// In [`RowKey::Switches`].
     Switches(Box<Switches>),
-    /// in [`RowKey::Service`]
+    /// In [`RowKey::Service`].
     Service(ServiceMetadata),
-    /// in [`RowKey::Instance`]
+    /// In [`RowKey::Instance`].
     Instance(Instance),
-    /// in [`RowKey::Overlay`]
+    /// In [`RowKey::Overlay`].
     Overlay(Overlay),
-    /// in [`RowKey::Plugin`]
+    /// In [`RowKey::Plugin`].
     Plugin(Box<Wanted>),
-    /// in [`RowKey::Config`]
+    /// In [`RowKey::Config`].
     Config(Box<Config>),
-    /// in [`RowKey::ConfigText`], [`RowKey::PastText`] and [`RowKey::Chunk`]
+    /// In [`RowKey::ConfigText`], [`RowKey::PastText`] and [`RowKey::Chunk`].
     Text(String),
-    /// in [`RowKey::ConfigText`] and [`RowKey::PastText`], for large content
+    /// In [`RowKey::ConfigText`] and [`RowKey::PastText`], for large content.
     Chunked(Chunks),
-    /// in [`RowKey::Upload`]
+    /// In [`RowKey::Upload`].
     Upload(Upload),
-    /// in [`RowKey::Past`]
+    /// In [`RowKey::Past`].
     Past(Box<Past>),
-    /// in [`RowKey::PastPlace`]
+    /// In [`RowKey::PastPlace`].
     PastPlace(PastPlace),
-    /// in [`RowKey::PastPlace`], where there is no [`RowKey::Past`] of that number
+    /// In [`RowKey::PastPlace`], where there is no [`RowKey::Past`] of that number.
     Appended(Box<Appended>),
-    /// in [`RowKey::ConfigCounters`]
+    /// In [`RowKey::ConfigCounters`].
     ConfigCounters(Counters),
-    /// in [`RowKey::Namespace`]
+    /// In [`RowKey::Namespace`].
     Namespace(Namespace),
-    /// in [`RowKey::Access`]
+    /// In [`RowKey::Access`].
     Access(Box<AccessRow>),
-    /// in [`RowKey::Audit`] and [`RowKey::Turn`]
+    /// In [`RowKey::Audit`] and [`RowKey::Turn`].
     Audit(Box<Entry>),
-    /// in [`RowKey::AuditEnds`] and [`RowKey::TurnEnds`]
+    /// In [`RowKey::AuditEnds`] and [`RowKey::TurnEnds`].
     AuditEnds(Ends),
-    /// in [`RowKey::Quota`]
+    /// In [`RowKey::Quota`].
     Quota(Quota),
 }
 
 /// A row that is written, or removed when `row` is none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Change {
-    /// which row
+    /// Key of the row.
     pub key: RowKey,
-    /// its new content
+    /// Its new content.
     pub row: Option<Row>,
 }
 
 impl Change {
-    /// Keeps what is equal in `before` only once in memory: neighbours are mostly instances of one service.
+    /// Shares equal fields with `before` to save memory. Adjacent rows are mostly instances of one service.
     pub fn share(&mut self, before: &Self) {
         if let (RowKey::Instance(service, _), RowKey::Instance(other, _)) = (&mut self.key, &before.key)
             && service == other
@@ -195,156 +194,156 @@ impl Change {
     }
 }
 
-/// A durable write, with everything decided: applying it reads nothing but the rows.
+/// A deterministic durable write: applying it reads only the rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     /// Stores a persistent instance; replaces that of the same address.
     RegisterInstance {
-        /// the service
+        /// The service.
         service: ServiceKey,
-        /// the instance
+        /// The instance.
         instance: Instance,
     },
     /// Removes a persistent instance; nothing happens when there is none.
     DeregisterInstance {
-        /// the service
+        /// The service.
         service: ServiceKey,
         /// `ip:port`
         address: String,
     },
-    /// Settled health transitions of persistent instances; one that is gone meanwhile is skipped (N352).
+    /// Applies confirmed health transitions of persistent instances, skipping removed ones (N352).
     SetHealth {
-        /// the flips
+        /// The transitions.
         flips: Vec<HealthFlip>,
     },
     /// Creates service metadata; refused when there is some already.
     CreateService {
-        /// the service
+        /// The service.
         service: ServiceKey,
-        /// its metadata
+        /// Its metadata.
         metadata: ServiceMetadata,
     },
     /// Replaces threshold, metadata and selector, keeps cluster settings (N133); creates the row when missing.
     UpdateService {
-        /// the service
+        /// The service.
         service: ServiceKey,
-        /// used when the row is new
+        /// Used when the row is new.
         ephemeral: bool,
-        /// new threshold
+        /// New threshold.
         protect_threshold: f32,
-        /// new metadata
+        /// New metadata.
         metadata: Metadata,
-        /// new selector
+        /// New selector.
         selector: Selector,
     },
     /// Removes service metadata and all overlays of the service; refused while it has persistent instances.
     DeleteService {
-        /// the service
+        /// The service.
         service: ServiceKey,
     },
     /// Replaces the settings of one cluster, keeps the rest (N351); creates the row when missing.
     UpdateCluster {
-        /// the service
+        /// The service.
         service: ServiceKey,
-        /// used when the row is new
+        /// Used when the row is new.
         ephemeral: bool,
-        /// the cluster
+        /// The cluster.
         cluster: String,
-        /// its settings
+        /// Its settings.
         settings: ClusterSettings,
     },
     /// Replaces an overlay as a whole, or removes it.
     SetOverlay {
-        /// the service
+        /// The service.
         service: ServiceKey,
         /// `ip:port:cluster`
         metadata_id: String,
-        /// none removes it
+        /// None removes it.
         overlay: Option<Overlay>,
     },
-    /// Changes what is given of an overlay: weight and enabled are set, a metadata map replaces the map.
+    /// Updates the given fields of an overlay. A metadata map replaces the whole map.
     PatchOverlay {
-        /// the service
+        /// The service.
         service: ServiceKey,
         /// `ip:port:cluster`
         metadata_id: String,
-        /// new flag
+        /// New flag.
         enabled: Option<bool>,
-        /// new weight
+        /// New weight.
         weight: Option<f64>,
-        /// new map
+        /// New map.
         metadata: Option<Metadata>,
     },
     /// Puts keys into, or takes keys out of, the overlay maps of many instances.
     BatchMetadata {
-        /// the service
+        /// The service.
         service: ServiceKey,
         /// `ip:port:cluster` of each
         metadata_ids: Vec<String>,
-        /// what to do
+        /// The edit to apply.
         edit: MetadataEdit,
     },
-    /// Sets one switch; a value that does not fit changes nothing.
+    /// Sets one switch. An invalid value changes nothing.
     SetSwitch {
-        /// the entry
+        /// The entry.
         entry: String,
-        /// its value
+        /// Its value.
         value: String,
     },
-    /// Something is said about the versions of a plugin.
+    /// Changes the desired state of a plugin.
     Plugin {
-        /// which kind
+        /// Plugin kind.
         kind: PluginKind,
-        /// which one
+        /// Plugin name.
         name: String,
-        /// what
+        /// The operation.
         act: Act,
     },
-    /// Something is done to a configuration.
+    /// Changes a configuration.
     Config(Box<Edit>),
-    /// The same, of what releases of level 1 do not know.
+    /// Changes a configuration with an operation that requires command level 2.
     LaterConfig(Box<Edit>),
-    /// A piece of a long text that [`Command::LaterConfig`] names later; it replaces what is in its place.
+    /// Stages a piece of large content for a later [`Command::ConfigV2`], overwriting the previous one.
     Piece {
-        /// where it waits
+        /// Staging slot.
         place: String,
-        /// which one, from 0
+        /// Zero-based index.
         number: u32,
-        /// what tells it from others in its place, and then the text
+        /// The upload's nonce followed by the content.
         text: String,
     },
-    /// Something is done to a namespace.
+    /// Changes a namespace.
     Namespace {
-        /// its id
+        /// Its id.
         id: String,
-        /// what
+        /// The operation.
         act: NamespaceAct,
     },
-    /// Something is done to a user, a role or a key.
+    /// Changes a user, role or API key.
     Access(Box<AccessAct>),
-    /// A command, with an entry in the record of changes that says who gave it.
+    /// A command with an audit log entry.
     Recorded(Box<Recorded>),
-    /// What push filters are told of subscribers in a network; none takes it back.
+    /// Sets the labels that push filters see for subscribers in a network; `None` removes them.
     SetLabels {
-        /// such as `10.1.0.0/16`
+        /// Such as `10.1.0.0/16`.
         network: String,
-        /// its labels
+        /// Its labels.
         labels: Option<BTreeMap<String, String>>,
     },
-    /// A command by which the health of instances turns, with an entry for each.
+    /// A command that changes instance health, with one audit entry per transition.
     Turned(Box<Recorded>),
-    /// How many configurations there may be; none takes it back.
+    /// Sets a configuration quota; `None` removes it.
     SetQuota {
-        /// where
+        /// Scope of the quota.
         scope: Scope,
-        /// its numbers
+        /// New limits.
         quota: Option<Quota>,
     },
-    /// From here on, most records of the past are [`Appended`].
+    /// Enables storing most history records as [`Appended`].
     AppendPast,
     /// A step of an upload of large content.
     Upload(UploadAct),
-    /// [`Command::Config`] with an act that only releases which know chunks can apply.
+    /// [`Command::Config`] with an operation that requires chunk support.
     ChunkedConfig(Box<Edit>),
     /// Removes the oldest history records of some configurations.
     TrimHistory(Vec<HistoryTrim>),
@@ -353,7 +352,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Which release has to be there to apply it: the level of every earlier one is 0.
+    /// Returns the command level that a release must support to apply this command. The original commands
+    /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
@@ -373,11 +373,11 @@ pub const LEVEL: u32 = 6;
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HealthFlip {
-    /// the service
+    /// The service.
     pub service: ServiceKey,
     /// `ip:port`
     pub address: String,
-    /// the new health
+    /// The new health.
     pub healthy: bool,
 }
 
@@ -386,29 +386,29 @@ pub struct HealthFlip {
 pub enum MetadataEdit {
     /// put-all
     Put(Metadata),
-    /// remove these keys
+    /// Remove these keys.
     Remove(Vec<String>),
 }
 
-/// What became of a command. A refusal changes nothing, but for chunks that nobody wants any more and the progress of a
-/// purge, and is as durable an answer as success.
+/// The result of a command. A rejection is as durable as a success, and changes nothing except for discarding
+/// unused chunks and advancing a purge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// applied, which includes "nothing to do"
+    /// Applied, which includes "nothing to do".
     Done,
-    /// there is such a service already
+    /// The resource already exists.
     Exists,
-    /// the service still has persistent instances, or the configuration that is being purged still has a history
+    /// The service still has persistent instances, or the configuration that is being purged still has a history.
     NotEmpty,
-    /// the configuration has another version than the one that was asked for
+    /// The current version does not have the expected MD5.
     Conflict,
-    /// the configuration has as many gray versions as there may be
+    /// The limit on gray versions or labelled networks is reached.
     TooMany,
-    /// a text that was sent ahead is not there as a whole
+    /// Staged or uploaded content is incomplete.
     Torn,
-    /// what it is about is not there
+    /// The resource does not exist.
     Missing,
-    /// it would leave the cluster without an administrator, or there is one already
+    /// It would remove the last administrator, or bootstrap a second one.
     Forbidden,
 }
 
@@ -417,41 +417,41 @@ pub trait Rows {
     /// Why a row could not be read.
     type Error;
 
-    /// The row, if there is one.
+    /// Returns the row, if it exists.
     ///
     /// # Errors
-    /// The store's own.
+    /// Fails if the store cannot be read.
     fn get(&self, key: &RowKey) -> Result<Option<Row>, Self::Error>;
 
-    /// Keys of all [`RowKey::Instance`] rows of `service`.
+    /// Returns the keys of all [`RowKey::Instance`] rows of `service`.
     ///
     /// # Errors
-    /// The store's own.
+    /// Fails if the store cannot be read.
     fn instances_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, Self::Error>;
 
-    /// Keys of all [`RowKey::Overlay`] rows of `service`.
+    /// Returns the keys of all [`RowKey::Overlay`] rows of `service`.
     ///
     /// # Errors
-    /// The store's own.
+    /// Fails if the store cannot be read.
     fn overlays_of(&self, service: &ServiceKey) -> Result<Vec<RowKey>, Self::Error>;
 
-    /// Keys of the first `most` [`RowKey::PastPlace`] rows.
+    /// Returns the keys of the first `limit` [`RowKey::HistoryLocator`] rows.
     ///
     /// # Errors
-    /// The store's own.
+    /// Fails if the store cannot be read.
     fn oldest_past(&self, most: usize) -> Result<Vec<RowKey>, Self::Error>;
 
-    /// Keys of the first `most` [`RowKey::Past`] rows of `config`.
+    /// Returns the keys of the first `limit` [`RowKey::History`] rows of `config`.
     ///
     /// # Errors
-    /// The store's own.
+    /// Fails if the store cannot be read.
     fn past_of(&self, config: &ConfigKey, most: usize) -> Result<Vec<RowKey>, Self::Error>;
 }
 
-/// What `command` does to `rows`. The same key is never twice among the changes.
+/// Computes the reply and the row changes for `command`. Each key is changed at most once.
 ///
 /// # Errors
-/// Those of reading `rows`.
+/// Fails if `rows` cannot be read.
 pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<Change>), R::Error> {
     let changes = match command {
         Command::RegisterInstance { service, instance } => {

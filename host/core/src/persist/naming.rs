@@ -1,4 +1,4 @@
-//! What commands do to the rows of services, instances, switches, plugins and labels.
+//! Applies commands to services, instances, switches, plugins and labels.
 
 use super::{Change, HealthFlip, Labels, MOST_NETWORKS, MetadataEdit, Reply, Row, RowKey, Rows, put, remove};
 use crate::ids::ServiceKey;

@@ -1,10 +1,12 @@
-//! The past of configurations, as it is written and forgotten.
+//! Writes and prunes configuration history.
 //!
-//! A record under the name of its configuration costs a page of the file; records under their numbers are neighbours, and share
-//! one. So most are [`Appended`], and their numbers wait in the row of the configuration, which is written anyway. A record goes
-//! under the name, and takes these numbers along, when they have become [`MOST_APPENDED`] or that row may go.
+//! A record keyed by its configuration dirties its own page of the data file, while records keyed by id are
+//! adjacent and share one. So most are [`Appended`], with their ids listed in the configuration's row, which
+//! is written anyway. When that list reaches [`MAX_APPENDED`] or the row may be deleted, the next record is
+//! keyed by the configuration and takes over the list.
 //!
-//! Releases below level 5 know only records under names: until [`Command::AppendPast`](super::Command::AppendPast) all go there.
+//! Releases below level 5 only read keyed records, so all are keyed until
+//! [`Command::EnableHistoryAppend`](super::Command::EnableHistoryAppend).
 
 use super::upload::remove_content;
 use super::{Change, Row, RowKey, Rows, put, remove};
@@ -15,15 +17,15 @@ use crate::config::{
 use crate::time::Millis;
 use std::collections::BTreeMap;
 
-/// Records that one write may forget: more than it adds, so that they become fewer.
+/// More than a write adds, so that a backlog shrinks.
 const FORGET: usize = 8;
 /// Records under the name of a configuration that one purge command removes, each with those appended before it. Bounds the pages
 /// that it writes on a full disk.
 const MAX_PURGED: usize = 4;
-/// Numbers that wait in the row of a configuration.
+/// Maximum number of record ids listed in a configuration's row.
 const MOST_APPENDED: usize = 15;
 
-/// What it changes that records may be appended.
+/// Returns the change that enables appended records.
 pub(super) fn append<R: Rows>(rows: &R) -> Result<Vec<Change>, R::Error> {
     let counters = Counters { appends: true, ..Journal::read(rows)?.counters };
     Ok(vec![put(RowKey::ConfigCounters, Row::ConfigCounters(counters))])
@@ -43,7 +45,7 @@ pub(super) fn trim<R: Rows>(rows: &R, trims: &[HistoryTrim]) -> Result<Vec<Chang
     Ok(journal.into_changes())
 }
 
-/// The records, as one write leaves them.
+/// Collects the history changes of one write.
 pub(super) struct Journal {
     counters: Counters,
     changes: Vec<Change>,
@@ -58,13 +60,13 @@ impl Journal {
         Ok(Self { counters, changes: Vec::with_capacity(8) })
     }
 
-    /// A number that nothing else has.
+    /// Allocates a unique id.
     pub(super) fn draw(&mut self) -> u64 {
         self.counters.last += 1;
         self.counters.last
     }
 
-    /// Adds the record of what `edit` did to `config`, which keeps a version and its text.
+    /// Adds a history record for `edit`, with the given version and content.
     pub(super) fn note(
         &mut self,
         edit: &Edit,
@@ -92,7 +94,7 @@ impl Journal {
         self.changes.extend([put(RowKey::PastText(number), content), put(RowKey::PastPlace(number), place)]);
     }
 
-    /// All changes, with those that forget what is too old or too much.
+    /// Prunes records beyond the retention limits and returns all changes.
     pub(super) fn write<R: Rows>(mut self, rows: &R, keep: Keep) -> Result<Vec<Change>, R::Error> {
         if !self.counters.oldest.is_some_and(|at| self.stays(at, keep)) {
             self.counters.oldest = self.forget(rows, keep)?.filter(|_| self.counters.appends);
@@ -155,7 +157,7 @@ impl Journal {
         Ok(())
     }
 
-    /// All changes, and no others.
+    /// Returns all changes without pruning.
     pub(super) fn into_changes(mut self) -> Vec<Change> {
         self.changes.push(put(RowKey::ConfigCounters, Row::ConfigCounters(self.counters)));
         self.changes
@@ -173,12 +175,12 @@ impl Journal {
         Ok(())
     }
 
-    /// Whether the first record stays, which was written `at` that date.
+    /// Returns whether the oldest record, written at `at`, is within the retention limits.
     fn stays(&self, at: Millis, keep: Keep) -> bool {
         at >= keep.since && self.counters.past_bytes <= keep.bytes
     }
 
-    /// Answers the date of the first record that stays, if it gets that far.
+    /// Prunes the oldest records. Returns the time of the first retained one, if it was reached.
     fn forget<R: Rows>(&mut self, rows: &R, keep: Keep) -> Result<Option<Millis>, R::Error> {
         for key in rows.oldest_past(FORGET)? {
             let RowKey::PastPlace(number) = key else { continue };
@@ -192,13 +194,13 @@ impl Journal {
     }
 }
 
-/// What it takes to remove a record.
+/// The data needed to remove a record.
 struct Record {
     number: u64,
     at: Millis,
-    /// of its content
+    /// Content size.
     bytes: u64,
-    /// its row under the name of its configuration, unless it is appended
+    /// Its row keyed by configuration, unless it is appended.
     named: Option<RowKey>,
 }
 

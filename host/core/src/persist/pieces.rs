@@ -1,10 +1,10 @@
-//! How large content travels while a voter's release knows no chunks (see `upload`): in pieces, each a write of its own, which the
-//! command that publishes it joins into one row.
+//! Legacy transfer of large content, used while a voter's release lacks chunk support (see `upload`). Each
+//! piece is a separate write, and the publishing command joins them into one row.
 
 use super::{Command, Row, RowKey, Rows};
 use crate::config::{ConfigKey, Pieces};
 
-/// The group that pieces wait in. No client can name it.
+/// Reserved group for staged pieces. Clients cannot use this name.
 const GROUP: &str = "\u{1}";
 
 impl Pieces {
@@ -12,17 +12,17 @@ impl Pieces {
         RowKey::ConfigText(ConfigKey::new("", GROUP, &self.place), number.to_string())
     }
 
-    /// With what each of them begins.
+    /// Returns the prefix of every piece of this upload.
     fn mark(&self) -> String {
         format!("{:016x}", self.nonce)
     }
 
-    /// The rows that they are in.
+    /// Returns the row keys of the pieces.
     pub(crate) fn keys(&self) -> impl Iterator<Item = RowKey> {
         (0..self.count).map(|number| self.key(number))
     }
 
-    /// The commands that send `chunks` ahead to `place`, and what names them afterwards.
+    /// Returns a reference to the pieces and the commands that stage `chunks` in `slot`.
     pub fn of(place: String, nonce: u64, chunks: &[&str]) -> (Self, Vec<Command>) {
         let (mut pieces, mut commands) = (Self { place, nonce, count: 0 }, Vec::new());
         for piece in chunks {
@@ -33,7 +33,7 @@ impl Pieces {
         (pieces, commands)
     }
 
-    /// The text; none where a piece is another one's by now.
+    /// Returns the content, or `None` if a piece is missing or was overwritten.
     pub(crate) fn gathered<R: Rows>(&self, rows: &R) -> Result<Option<String>, R::Error> {
         let (mark, mut text) = (self.mark(), String::new());
         for key in self.keys() {
@@ -47,12 +47,12 @@ impl Pieces {
 }
 
 impl RowKey {
-    /// The lowest key that a piece can have; all pieces follow it without a gap.
+    /// Returns the lowest possible key of a piece. All pieces follow contiguously.
     pub fn first_piece() -> Self {
         Self::ConfigText(ConfigKey::new("", GROUP, ""), String::new())
     }
 
-    /// Place and number, if this is the row of a piece.
+    /// Returns the slot and index if this is the key of a piece.
     pub fn as_piece(&self) -> Option<(&str, u32)> {
         match self {
             Self::ConfigText(key, number) if key.group() == GROUP => {
@@ -63,7 +63,7 @@ impl RowKey {
     }
 }
 
-/// The row that a piece is kept in.
+/// Returns the row key of a piece.
 pub(super) fn row(place: &str, number: u32) -> RowKey {
     Pieces { place: place.to_owned(), nonce: 0, count: 0 }.key(number)
 }

@@ -22,32 +22,32 @@ const MAX_CHUNK_JSON: usize = CHUNK_PAGE - (5 << 10);
 pub enum UploadAct {
     /// Announces content of more than [`MAX_INLINE`] bytes.
     Begin {
-        /// random
+        /// Random upload id.
         id: u64,
-        /// how many chunks follow
+        /// How many chunks follow.
         chunks: u32,
-        /// bytes of the content
+        /// Bytes of the content.
         bytes: u64,
     },
     /// Stores a chunk; [`Reply::Torn`] if the upload is over.
     Chunk {
-        /// of the upload
+        /// Upload id.
         id: u64,
-        /// which one, from 0
+        /// Zero-based index.
         number: u32,
-        /// its part of the content
+        /// Its part of the content.
         text: String,
     },
     /// Removes an upload that was not committed, with its chunks.
     Abort {
-        /// of the upload
+        /// Upload id.
         id: u64,
     },
     /// Removes what a [`Command::Piece`](super::Command::Piece) has left.
     DropPiece {
-        /// as in that command
+        /// Staging slot.
         place: String,
-        /// as in that command
+        /// Index of the piece.
         number: u32,
     },
 }
@@ -55,22 +55,22 @@ pub enum UploadAct {
 /// An upload that is neither committed nor aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upload {
-    /// how many chunks were announced
+    /// How many chunks were announced.
     pub chunks: u32,
-    /// how many are there
+    /// Number of chunks received.
     pub received: u32,
-    /// bytes of the content
+    /// Bytes of the content.
     pub bytes: u64,
 }
 
 /// A reference to content in chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunks {
-    /// id of the upload that wrote them
+    /// Id of the upload that wrote them.
     pub upload: u64,
-    /// how many
+    /// Number of chunks.
     pub count: u32,
-    /// whether another row owns them
+    /// Whether another row owns them.
     pub shared: bool,
 }
 
@@ -120,7 +120,7 @@ pub fn split(content: &str) -> Vec<&str> {
     chunks
 }
 
-/// What `act` does to `rows`.
+/// Computes the reply and the row changes for `act`.
 pub(super) fn run<R: Rows>(rows: &R, act: &UploadAct) -> Result<(Reply, Vec<Change>), R::Error> {
     Ok(match *act {
         UploadAct::Begin { id, chunks, bytes } => {

@@ -1,18 +1,18 @@
-//! Whose verdict counts while two versions run, and which targets they share.
+//! Decides which version's verdict applies during a rollout, and which targets the candidate gets.
 
 use super::Stage;
 use crate::plugin::{Outcome, Target};
 
-/// What follows from a verdict. Two verdicts with the same effect agree.
+/// The effect of a verdict on health. Verdicts with the same effect agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// counts for the target
+    /// Counts as a pass.
     Up,
-    /// counts against it
+    /// Counts as a failure.
     Down,
-    /// turns it at once
+    /// Marks the target unhealthy immediately.
     DownNow,
-    /// nothing
+    /// No effect.
     Nothing,
 }
 
@@ -27,19 +27,19 @@ impl From<Outcome> for Effect {
     }
 }
 
-/// What a candidate's verdict is worth by itself.
+/// Whether a candidate's verdict can be used on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Worth {
-    /// it counts
+    /// The verdict applies.
     Counts,
-    /// the other version is asked, too, and its verdict counts: in canary the active one, on probation the former one
+    /// The other version is also called and decides: the active one in canary, the previous one on probation.
     AskOther,
 }
 
-/// What the verdict of a candidate that judges in this stage is worth; none is a call without an answer.
+/// Returns whether the candidate's verdict can be used in `stage`. `None` is a failed call.
 ///
-/// In canary, what it says for a target was compared in shadow; what it says against one would turn an instance. On
-/// probation it is the active version and is believed. A call without an answer says nothing: the other version decides.
+/// In canary only passes are trusted: they were compared in shadow, while a failure could mark an instance
+/// unhealthy. On probation all verdicts are trusted. After a failed call the other version always decides.
 pub fn worth(stage: Stage, candidate: Option<Outcome>) -> Worth {
     match candidate.map(Effect::from) {
         Some(Effect::Up) => Worth::Counts,
@@ -48,13 +48,13 @@ pub fn worth(stage: Stage, candidate: Option<Outcome>) -> Worth {
     }
 }
 
-/// Whether both judged alike; none when one of them gave no answer.
+/// Returns whether both verdicts have the same effect, or `None` if either call failed.
 pub fn settled(candidate: Option<Outcome>, active: Option<Outcome>) -> Option<bool> {
     Some(Effect::from(candidate?) == Effect::from(active?))
 }
 
-/// Whether a target belongs to the first `permille` of a thousand parts. The same target is in every larger share,
-/// too, and is on every node.
+/// Returns whether `target` falls within a share of `permille`. The result is the same on all nodes, and a
+/// larger share includes every smaller one.
 pub fn in_share(target: &Target, permille: u16) -> bool {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     let mut add = |bytes: &[u8]| {
@@ -66,7 +66,7 @@ pub fn in_share(target: &Target, permille: u16) -> bool {
         add(part.as_bytes());
     }
     add(&target.port.to_be_bytes());
-    // FNV's low bits depend on little; this mixes them. Source: the finalizer of MurmurHash3
+    // FNV's low bits are weak, so mix them with the MurmurHash3 finalizer.
     hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     (hash ^ (hash >> 33)) % 1000 < u64::from(permille)
 }

@@ -1,37 +1,37 @@
-//! What a candidate is held to.
+//! Thresholds that a candidate must meet.
 
 use super::{Reason, Seen, Stage};
 use crate::time::Millis;
 
-/// Calls below which the slowest hundredth says nothing.
+/// Minimum number of calls for a meaningful p99.
 const LATENCY_RUNS: u64 = 100;
 
-/// What a candidate is held to. Shares are of a thousand.
+/// Thresholds that a candidate must meet. Shares are in permille.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// of the probes, how many the candidate runs beside the active version
+    /// Share of probes that the candidate also runs in shadow.
     pub shadow_share: u16,
-    /// verdicts that were compared before shadow may end
+    /// Minimum number of compared verdicts in shadow.
     pub shadow_runs: u64,
-    /// least length of shadow
+    /// Minimum duration of shadow.
     pub shadow_time: Millis,
-    /// of the targets, how many the candidate judges at first
+    /// Initial share of targets in canary.
     pub canary_share: u16,
-    /// answers before canary may end
+    /// Minimum number of verdicts in canary.
     pub canary_runs: u64,
-    /// least length of canary
+    /// Minimum duration of canary.
     pub canary_time: Millis,
-    /// of the verdicts that were compared, how many may differ; a target may change between two looks
+    /// Maximum share of mismatched verdicts. Some are expected: a target can change between two probes.
     pub mismatches: u16,
-    /// of the calls, how many may end without an answer
+    /// Maximum share of failed calls.
     pub faults: u16,
-    /// how many times the time of the active version the candidate may take, for 99 of 100 calls
+    /// Maximum ratio of the candidate's p99 latency to the active version's.
     pub slowdown: u16,
-    /// what it may take longer whatever the factor says: microseconds are noise
+    /// Latency increase that is always allowed, because small differences are noise.
     pub slack: Millis,
-    /// time in which nothing moves it on, after which that is said, or the share of a canary grows
+    /// Time without progress after which the rollout is reported as stalled or the canary share grows.
     pub patience: Millis,
-    /// time in which a version that has become active and breaks is taken back by itself
+    /// Period after activation in which a failing version is rolled back automatically.
     pub probation: Millis,
 }
 
@@ -55,7 +55,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The first limit that is passed.
+    /// Returns the first violated limit.
     pub(super) fn broken(&self, stage: Stage, seen: &Seen) -> Option<Reason> {
         let enough = match stage {
             Stage::Canary { .. } => self.canary_runs,
@@ -94,7 +94,6 @@ impl Limits {
     }
 }
 
-/// Whether `count` of `of` is a larger share than `permille`.
 fn above(count: u64, of: u64, permille: u16) -> bool {
     count.saturating_mul(1000) > of.saturating_mul(permille.into())
 }

@@ -1,10 +1,10 @@
-//! How a new version of a plugin takes the place of the active one, and when it does not.
+//! State machine for the staged rollout of a plugin version.
 //!
-//! Pure: what was counted and the time go in, decisions come out; the shell loads, calls and counts. A candidate goes
-//! through verified → compiled → validated → shadow → canary → active, one stage after the other. In shadow it runs
-//! beside the active version and its verdicts are compared and thrown away; in canary it judges a share of the
-//! targets, and what it says against a target is believed only if the active version says the same. So a candidate
-//! that is wrong is found out before it can turn an instance.
+//! It takes statistics and the time and returns decisions; the caller loads, calls and counts. A candidate
+//! goes through verified → compiled → validated → shadow → canary → active. In shadow it runs alongside the
+//! active version, and its verdicts are only compared. In canary it checks a share of the targets, but its
+//! failures apply only if the active version agrees. A faulty candidate is thus detected before it can change
+//! an instance's health.
 
 mod judge;
 mod limits;
@@ -20,36 +20,36 @@ pub use wanted::{
 
 use crate::time::Millis;
 
-/// How far a candidate has come.
+/// The stage of a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// its bytes are here
+    /// Its files were received.
     Received,
-    /// its digest and signature are as they should be
+    /// Its digest and signature are valid.
     Verified,
-    /// it can be called
+    /// It is compiled and callable.
     Compiled,
-    /// it takes the settings of everything that uses it
+    /// It accepts all settings in use.
     Validated,
-    /// it runs beside the active version; its verdicts are compared and not used
+    /// It runs alongside the active version; its verdicts are only compared.
     Shadow,
-    /// it judges a share of the targets
+    /// It checks a share of the targets.
     Canary {
-        /// of a thousand targets
+        /// Share of targets in permille.
         share: u16,
     },
-    /// it passed everything here, and waits for the other members
+    /// It passed locally and is waiting for the other members.
     Ready,
-    /// it is the active version; the previous one comes back by itself if it breaks
+    /// It is active, but is rolled back automatically if it fails.
     Probation,
-    /// it is the active version
+    /// It is the active version.
     Active,
-    /// it was taken back
+    /// It was rolled back.
     RolledBack,
 }
 
 impl Stage {
-    /// The word of the API, the metrics and the command line.
+    /// Returns the name used in the API, metrics and the CLI.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Received => "received",
@@ -65,52 +65,52 @@ impl Stage {
         }
     }
 
-    /// Whether it is called for targets, so that there is something to count.
+    /// Returns whether the candidate is called and its statistics are evaluated in this stage.
     pub const fn is_watched(self) -> bool {
         matches!(self, Self::Shadow | Self::Canary { .. } | Self::Ready | Self::Probation)
     }
 }
 
-/// What a candidate is tried with.
+/// How a candidate is tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trial {
-    /// a health check whose verdicts count: shadow, then canary
+    /// A health check in use: shadow, then canary.
     OnTargets,
-    /// nothing that could be compared: another kind of plugin, or a health check that no instance uses
+    /// Nothing to compare: another kind of plugin, or an unused health check.
     None,
 }
 
-/// Who decides that a candidate becomes active.
+/// Determines which nodes must approve an activation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Company {
-    /// this node
+    /// Only this node.
     Alone,
-    /// all members, once each of them has found it good
+    /// All members.
     Members,
 }
 
-/// What was counted since the stage began. Calls for targets that neither version has an answer for are left out.
+/// Statistics of the current stage. Excludes calls for which both versions failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// calls that ended with an answer
+    /// Calls that returned a verdict.
     pub answers: u64,
-    /// calls of both versions on one target with the same effect
+    /// Comparisons in which both verdicts had the same effect.
     pub agreed: u64,
-    /// calls of both versions on one target with another effect
+    /// Comparisons in which the effects differed.
     pub disagreed: u64,
-    /// calls in which the candidate broke
+    /// Calls that trapped.
     pub traps: u64,
-    /// calls in which it used up its time or its CPU
+    /// Calls that exceeded the time or CPU limit.
     pub deadlines: u64,
-    /// calls that ended without an answer for another reason of its own
+    /// Calls that failed for another reason attributable to the candidate.
     pub faults: u64,
-    /// it passed a target that had fallen ill
+    /// The candidate passed a target despite an injected fault.
     pub fooled: bool,
-    /// it passed targets, and none of them was shown to it as it would be if it were ill
+    /// The candidate passed targets, but has not been tested with an injected fault yet.
     pub unshown: bool,
-    /// the candidate's time for 99 of 100 calls, microseconds
+    /// The candidate's p99 latency in microseconds.
     pub p99_us: u64,
-    /// that of the active version over the same stretch of time
+    /// The active version's p99 latency over the same period.
     pub active_p99_us: u64,
 }
 
@@ -120,7 +120,7 @@ impl Seen {
         self.answers + self.failures()
     }
 
-    /// Calls without an answer.
+    /// Returns the number of failed calls.
     pub const fn failures(&self) -> u64 {
         self.traps + self.deadlines + self.faults
     }
@@ -131,57 +131,56 @@ impl Seen {
     }
 }
 
-/// What the shell does next.
+/// The next step for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// nothing
+    /// Do nothing.
     Stay,
-    /// go on with this stage, counting from zero
+    /// Enter this stage and reset the statistics.
     Enter(Stage),
-    /// say that the candidate is good here: whether it becomes active is for all members to decide
+    /// Report the candidate as ready; the cluster decides on activation.
     Ready,
-    /// make the candidate the active version and keep the former one
+    /// Activate the candidate and keep the previous version.
     Activate,
-    /// give the candidate up; if it is active already, the previous version comes back
+    /// Discard the candidate, restoring the previous version if it was already active.
     RollBack(Reason),
-    /// the previous version is kept for the operator only
+    /// End probation. The previous version is kept only for a manual rollback.
     Settle,
 }
 
-/// Why an operator's wish cannot be followed.
+/// Why a candidate cannot be promoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotNow {
-    /// it has not been shown to take its settings
-    #[error("it is not validated yet; wait until it is in shadow")]
+    /// Its settings have not been validated.
+    #[error("it has not been validated yet; wait until it reaches the shadow stage")]
     NotValidated,
-    /// it is active
+    /// It is active.
     #[error("it is the active version already")]
     IsActive,
-    /// it was taken back
+    /// It was rolled back.
     #[error("it was rolled back; install it again")]
     IsOver,
 }
 
-/// One candidate on its way.
+/// The rollout of one candidate.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rollout {
     limits: Limits,
     company: Company,
     trial: Trial,
-    /// whether what made it ready was an answer for a target, or an operator
+    /// Whether it became ready through actual calls or an operator's promotion.
     tried: bool,
     stage: Stage,
-    /// the stage before this one
     left: Stage,
     entered: Millis,
-    /// when something was last seen that moves it on, and how much there was
+    /// Time and count of the latest progress.
     moved: (Millis, u64),
     quiet: bool,
     reason: Option<Reason>,
 }
 
 impl Rollout {
-    /// A candidate whose bytes have just come.
+    /// Starts the rollout of a newly received candidate.
     pub fn new(now: Millis, limits: Limits, company: Company) -> Self {
         let stage = Stage::Received;
         Self {
@@ -198,48 +197,48 @@ impl Rollout {
         }
     }
 
-    /// How far it has come.
+    /// Returns the current stage.
     pub const fn stage(&self) -> Stage {
         self.stage
     }
 
-    /// The stage before this one: for a candidate that was given up, where that happened.
+    /// Returns the previous stage. After a rollback, this is the stage that failed.
     pub const fn left(&self) -> Stage {
         self.left
     }
 
-    /// When it came there.
+    /// Returns when the current stage began.
     pub const fn entered(&self) -> Millis {
         self.entered
     }
 
-    /// Why it was taken back.
+    /// Returns the reason for the rollback, if any.
     pub const fn reason(&self) -> Option<&Reason> {
         self.reason.as_ref()
     }
 
-    /// Whether it waits for probes that do not come.
+    /// Returns whether the rollout is stalled for lack of probes.
     pub const fn is_quiet(&self) -> bool {
         self.quiet
     }
 
-    /// Whether it is ready here, and if so, whether it was tried for that.
+    /// Returns `Some` if the candidate is ready on this node, with whether it was exercised.
     pub fn ready(&self) -> Option<bool> {
         (self.stage == Stage::Ready).then_some(self.tried)
     }
 
-    /// The limits it is held to.
+    /// Returns the thresholds of this rollout.
     pub const fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// A step of its preparation went well: `Verified` or `Compiled`.
+    /// Records a completed preparation step: `Verified` or `Compiled`.
     pub fn prepared(&mut self, now: Millis, step: Stage) {
         self.enter(now, step);
     }
 
-    /// It takes the settings of all that use it. Without anything to compare it with it becomes active, or ready, at
-    /// once.
+    /// Records that the candidate accepts all settings in use. With nothing to compare, it becomes active or
+    /// ready immediately.
     pub fn validated(&mut self, now: Millis, trial: Trial) -> Decision {
         self.trial = trial;
         match trial {
@@ -248,12 +247,12 @@ impl Rollout {
         }
     }
 
-    /// A step of its preparation went wrong.
+    /// Rolls back after a failed preparation step.
     pub fn refused(&mut self, now: Millis, why: String) -> Decision {
         self.roll_back(now, Reason::Refused(why))
     }
 
-    /// What was counted since the stage began.
+    /// Evaluates the statistics of the current stage.
     pub fn observe(&mut self, now: Millis, seen: &Seen) -> Decision {
         if !self.stage.is_watched() {
             return Decision::Stay;
@@ -262,7 +261,7 @@ impl Rollout {
             return self.roll_back(now, reason);
         }
         let progress = match self.stage {
-            // answers that cannot be compared with the active version's show nothing
+            // Only verdicts compared with the active version count as progress.
             Stage::Shadow | Stage::Ready => seen.compared(),
             _ => seen.runs(),
         };
@@ -286,13 +285,13 @@ impl Rollout {
                 Decision::Settle
             }
             Stage::Shadow | Stage::Canary { .. } => self.waited(now),
-            // It checks somebody after all, and is tried like on any other member.
+            // It has targets after all, so test it as on any other member.
             Stage::Ready if !self.tried && progress > 0 => self.go(now, Stage::Shadow),
             _ => Decision::Stay,
         }
     }
 
-    /// All members have found it good.
+    /// Activates a ready candidate once all members have approved it.
     pub fn agreed(&mut self, now: Millis) -> Decision {
         match self.stage {
             Stage::Ready => self.activate(now),
@@ -300,10 +299,10 @@ impl Rollout {
         }
     }
 
-    /// An operator does not want to wait: the next stage, or the last one at once.
+    /// Advances to the next stage, or past canary, at an operator's request.
     ///
     /// # Errors
-    /// [`NotNow`]; nothing changes.
+    /// Returns [`PromoteError`], and changes nothing, if the current stage cannot be skipped.
     pub fn promote(&mut self, now: Millis, to_the_end: bool) -> Result<Decision, NotNow> {
         match self.stage {
             Stage::Shadow if !to_the_end => {
@@ -318,14 +317,14 @@ impl Rollout {
         }
     }
 
-    /// An operator does not want it.
+    /// Rolls back at an operator's request.
     pub fn withdraw(&mut self, now: Millis) -> Decision {
         self.roll_back(now, Reason::Operator)
     }
 
-    /// Nobody is checked by it for long: a canary whose share holds no target gets a larger one. A member that checks
-    /// nobody with it leaves the judgement to those that do; otherwise it is said.
-    /// Time alone never makes a version active.
+    /// Handles a lack of progress. A canary without targets gets a larger share, and a member without targets
+    /// defers to the others; otherwise the rollout is marked as stalled. Time alone never activates a
+    /// version.
     fn waited(&mut self, now: Millis) -> Decision {
         if now.since(self.moved.0) < self.limits.patience {
             return Decision::Stay;

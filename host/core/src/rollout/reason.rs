@@ -1,78 +1,78 @@
-//! Why a candidate was given up.
+//! Rollback reasons.
 
-/// Why a candidate was given up.
+/// Why a candidate was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reason {
-    /// a step before its first call went wrong
+    /// A preparation step failed.
     #[error("{0}")]
     Refused(String),
-    /// it broke
+    /// It trapped.
     #[error("trapped in {traps} of {runs} calls")]
     Traps {
-        /// how often
+        /// Number of traps.
         traps: u64,
-        /// of how many calls
+        /// Total calls.
         runs: u64,
     },
-    /// it used up its time or its CPU
-    #[error("was not done in time in {deadlines} of {runs} calls")]
+    /// It exceeded the time or CPU limit.
+    #[error("timed out in {deadlines} of {runs} calls")]
     Deadlines {
-        /// how often
+        /// Number of timeouts.
         deadlines: u64,
-        /// of how many calls
+        /// Total calls.
         runs: u64,
     },
-    /// it gave no answer
-    #[error("gave no answer in {faults} of {runs} calls")]
+    /// It failed to return a verdict.
+    #[error("returned no verdict in {faults} of {runs} calls")]
     Faults {
-        /// how often
+        /// Number of failed calls.
         faults: u64,
-        /// of how many calls
+        /// Total calls.
         runs: u64,
     },
-    /// it judges otherwise than the active version
-    #[error("judged {disagreed} of {compared} targets otherwise than the active version")]
+    /// It disagreed with the active version.
+    #[error("disagreed with the active version on {disagreed} of {compared} targets")]
     Mismatch {
-        /// how often
+        /// Number of mismatches.
         disagreed: u64,
-        /// of how many comparisons
+        /// Total comparisons.
         compared: u64,
     },
-    /// it takes an ill target for a healthy one
-    #[error("passed a target that had fallen ill")]
+    /// It passed a target despite an injected fault.
+    #[error("passed a target that had an injected fault")]
     Fooled,
-    /// it is slow
-    #[error("99 of 100 calls took up to {p99_us} us, those of the active version up to {active_p99_us} us")]
+    /// It is slow.
+    #[error("p99 latency was {p99_us} us, against {active_p99_us} us for the active version")]
     Latency {
-        /// its own, microseconds
+        /// The candidate's p99 latency in microseconds.
         p99_us: u64,
-        /// that of the active version, microseconds
+        /// The active version's p99 latency in microseconds.
         active_p99_us: u64,
     },
-    /// an operator said so
+    /// An operator requested it.
     #[error("an operator rolled it back")]
     Operator,
-    /// another member found it out
+    /// It failed on another member.
     #[error("member {node}: {why}")]
     Member {
-        /// its id
+        /// Its id.
         node: u64,
-        /// what it said
+        /// That member's reason.
         why: String,
     },
-    /// another version came before it was done
+    /// Another version was installed during the rollout.
     #[error("another version was installed")]
     Replaced,
 }
 
 impl Reason {
-    /// The words of metrics.
+    /// All metric label values.
     pub const WORDS: [&'static str; 10] = [
         "refused", "trap", "deadline", "fault", "mismatch", "latency", "operator", "replaced", "member",
         "fooled",
     ];
 
-    /// The word of metrics and of the API.
+    /// Returns the name used in metrics and the API.
     pub const fn word(&self) -> &'static str {
         let at = match self {
             Self::Refused(_) => 0,

@@ -241,8 +241,7 @@ fn a_share_of_targets_is_as_large_as_it_says_and_grows_by_addition() {
     assert!((0..10_000).all(|nth| in_share(&target(nth), 1000) && !in_share(&target(nth), 0)));
 }
 
-/// Whatever a candidate answers, targets that the active version finds up stay up: the verdicts that reach the counts
-/// are those of `worth`.
+/// Targets that pass the active version stay healthy, whatever the candidate returns.
 #[test]
 fn no_instance_turns_whatever_a_candidate_does() {
     for candidate in ALL {
@@ -276,7 +275,7 @@ fn no_instance_turns_whatever_a_candidate_does() {
     }
 }
 
-/// One that became good here and is one of several members.
+/// Returns a validated candidate on a cluster member.
 fn of_members() -> Rollout {
     let mut rollout = Rollout::new(Millis(0), LIMITS(), Company::Members);
     rollout.prepared(Millis(0), Stage::Compiled);

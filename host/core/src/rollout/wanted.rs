@@ -1,7 +1,7 @@
-//! What the members of a cluster have agreed on about one plugin: a row of the Raft log, and the acts that change it.
+//! The replicated desired state of a plugin, and the operations that change it.
 //!
-//! An act decides nothing by itself: it names the version that it is about by its serial, and does nothing when that one
-//! is not there any more. So members may say the same thing twice, late, or at the same time.
+//! An operation identifies its version by serial and is ignored if that version is gone, so duplicate, late
+//! and concurrent proposals are safe.
 
 use crate::health::Scope;
 use crate::plugin::Settings;
@@ -9,209 +9,209 @@ use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A version: what is in its files.
+/// Identifies a plugin version by the digests of its files.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Digests {
     /// sha256 of the component, lower-case hex
     pub component: String,
-    /// sha256 of the manifest: other grants are another version
+    /// SHA-256 of the manifest. Different grants make a different version.
     pub manifest: String,
     /// sha256 of the signatures, where there are any
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,
 }
 
-/// The versions of one plugin that all members want.
+/// The desired state of one plugin on all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Wanted {
-    /// that of the version that came last
+    /// Serial of the most recently installed version.
     pub serial: u64,
-    /// the active version; none: what each member has by itself, a bundled one or a file of its own
+    /// The active version. If `None`, each member uses its bundled or local one.
     pub active: Option<Digests>,
-    /// that of the active version; 0 when there is none
+    /// Serial of the active version, or 0.
     pub active_serial: u64,
-    /// the version before it, as [`Wanted::active`]
+    /// The previous version; `None` as in [`DesiredPlugin::active`].
     pub previous: Option<Digests>,
-    /// whether there was a version before it
+    /// Whether there is a version to roll back to.
     pub has_previous: bool,
-    /// the version on its way
+    /// The version being rolled out.
     pub candidate: Option<Coming>,
-    /// the version that was taken back last
+    /// The most recently rolled back version.
     pub withdrawn: Option<Withdrawn>,
-    /// an operator wants the plugin not to be called
+    /// Whether an operator has disabled the plugin.
     pub called_off: bool,
-    /// what operators granted it on all members
+    /// Cluster-wide grants.
     #[serde(skip_serializing_if = "Granted::is_empty")]
     pub granted: Granted,
-    /// of a push filter: whose lists it narrows on all members
+    /// Cluster-wide bindings of a push filter.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bound: Vec<Bound>,
 }
 
-/// Services whose lists a push filter narrows on all members, and how. As `[[filter]]` in the settings of a node.
+/// Binds a push filter to services on all members, like `[[filter]]` in a node's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Bound {
-    /// which services; `cluster` is not used
+    /// Services to filter; `cluster` is unused.
     pub scope: Scope,
-    /// what the plugin is told
+    /// Settings passed to the plugin.
     pub settings: Settings,
-    /// who is on a list when the plugin gives no answer, as the settings spell it; none: what its manifest says
+    /// Fallback if the plugin fails, as written in the settings. `None` uses the manifest's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_fault: Option<String>,
-    /// longest time for one answer, in milliseconds
+    /// Timeout of one call.
     pub timeout: Millis,
 }
 
-/// Scopes that one filter may be bound to. One more changes nothing.
+/// Maximum number of bindings per filter. Further ones are ignored.
 pub const MAX_BOUND: usize = 64;
 
-/// A version on its way.
+/// A version being rolled out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Coming {
-    /// which one
+    /// Serial of the version.
     pub serial: u64,
-    /// what it is
+    /// Digests of its files.
     pub version: Digests,
-    /// the digest of a version that may ask for more than the active one
+    /// Digest of a version approved to request more than the active one.
     pub approved: Option<String>,
-    /// whether the member that it was sent to had a version of the plugin
+    /// Whether the member that received it already had a version of the plugin.
     pub replaces: bool,
-    /// members on which it passed everything, and whether it was called for a target there
+    /// Members on which it is ready, with whether it was exercised there.
     pub ready: BTreeMap<u64, bool>,
-    /// how far an operator wants it to be without waiting
+    /// Stage to which an operator has promoted it.
     pub pushed: Push,
 }
 
-/// A version that was taken back.
+/// A version that was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Withdrawn {
-    /// which one
+    /// Serial of the version.
     pub serial: u64,
-    /// what it is
+    /// Digests of its files.
     pub version: Digests,
-    /// the member that found it out; none for an operator
+    /// The member that detected the failure, or `None` for an operator.
     pub by: Option<u64>,
-    /// why, for people
+    /// Human-readable reason.
     pub why: String,
-    /// whether it was the active one
+    /// Whether it was the active one.
     pub was_active: bool,
 }
 
-/// How far an operator wants a candidate to be.
+/// Stage to which an operator has promoted a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Push {
-    /// as far as its answers bring it
+    /// Not promoted.
     #[default]
     None,
-    /// not in shadow any more
+    /// Past shadow.
     Canary,
-    /// active
+    /// Active.
     Active,
 }
 
-/// What a plugin may have on all members, beside what the settings of each of them grant.
+/// Cluster-wide grants of a plugin, in addition to those in each member's settings.
 ///
-/// Texts, which whoever grants them has read: a member that cannot read one grants nothing by it.
+/// Stored as text that the granting member validated. A member ignores entries that it cannot parse.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Granted {
-    /// places beyond its targets
+    /// Hosts other than its targets.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub hosts: BTreeSet<String>,
-    /// names of secrets, never what they stand for
+    /// Names of secrets, never their values.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub secrets: BTreeSet<String>,
 }
 
-/// Hosts, and secrets, that a plugin may be granted. A grant beyond it changes nothing.
+/// Maximum number of hosts, and of secrets, per plugin. A grant that would exceed it is ignored.
 pub const MAX_GRANTED: usize = 128;
 
 impl Granted {
-    /// Whether there is nothing in it.
+    /// Returns whether nothing is granted.
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty() && self.secrets.is_empty()
     }
 
-    /// Both together; none when that is too much.
+    /// Returns the union, or `None` if it exceeds [`MAX_GRANTS`].
     #[must_use]
     pub fn with(&self, more: &Self) -> Option<Self> {
         let all = Self { hosts: &self.hosts | &more.hosts, secrets: &self.secrets | &more.secrets };
         (all.hosts.len() <= MAX_GRANTED && all.secrets.len() <= MAX_GRANTED).then_some(all)
     }
 
-    /// What is left without `less`.
+    /// Returns these grants without `removed`.
     #[must_use]
     pub fn without(&self, less: &Self) -> Self {
         Self { hosts: &self.hosts - &less.hosts, secrets: &self.secrets - &less.secrets }
     }
 }
 
-/// What a member or an operator says.
+/// An operation proposed by a member or an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Act {
-    /// A version comes, in the place of one that is on its way.
+    /// Installs a candidate, replacing the current one.
     Install {
-        /// what it is
+        /// Digests of its files.
         version: Digests,
-        /// the digest of a version that may ask for more than the active one
+        /// Digest of a version approved to request more than the active one.
         approved: Option<String>,
-        /// whether the member that it was sent to has a version of the plugin
+        /// Whether the member that received it already has a version of the plugin.
         replaces: bool,
     },
-    /// The candidate passed everything on one member.
+    /// Marks the candidate as ready on one member.
     Ready {
-        /// which one
+        /// Serial of the candidate.
         serial: u64,
-        /// the member
+        /// The member.
         node: u64,
-        /// whether it was called for a target there
+        /// Whether it was called for a target there.
         tried: bool,
     },
-    /// An operator does not want to wait.
+    /// Promotes the candidate at an operator's request.
     Push {
-        /// which candidate
+        /// Serial of the candidate.
         serial: u64,
-        /// how far
+        /// Target stage.
         to: Push,
     },
-    /// The candidate becomes active. Said by the leader ([`may_activate`]).
+    /// Activates the candidate. Proposed by the leader ([`may_activate`]).
     Activate {
-        /// which one
+        /// Serial of the candidate.
         serial: u64,
     },
-    /// A candidate goes, or the active version makes room for the one before it.
+    /// Discards the candidate, or reverts the active version to the previous one.
     Withdraw {
-        /// which one
+        /// Serial of the version.
         serial: u64,
-        /// the member that found it out; none for an operator
+        /// The member that detected the failure, or `None` for an operator.
         by: Option<u64>,
-        /// why, for people
+        /// Human-readable reason.
         why: String,
     },
-    /// An operator wants the plugin not to be called, or to be called again.
+    /// Disables or enables the plugin.
     CallOff {
-        /// not
+        /// True to disable it.
         off: bool,
     },
-    /// An operator grants the plugin more.
+    /// Adds grants.
     Grant(Granted),
-    /// An operator takes grants back.
+    /// Revokes grants.
     Revoke(Granted),
-    /// An operator takes all of them back.
+    /// Revokes all grants.
     RevokeAll,
-    /// An operator has a push filter narrow lists, in the place of what it was told for the same scope.
+    /// Binds a push filter, replacing any binding with the same scope.
     Bind(Bound),
-    /// An operator frees the lists of a scope from it.
+    /// Removes the binding of a scope.
     Unbind(Scope),
 }
 
-/// What `act` makes of a row; none when it changes nothing.
+/// Returns the row after applying `act`, or `None` if it is unchanged.
 pub fn act(row: Option<&Wanted>, act: &Act) -> Option<Wanted> {
     let mut new = row.cloned().unwrap_or_default();
     new.take(act);
@@ -219,7 +219,7 @@ pub fn act(row: Option<&Wanted>, act: &Act) -> Option<Wanted> {
 }
 
 impl Wanted {
-    /// The candidate, if it is this one.
+    /// Returns the candidate if it has this serial.
     fn coming(&mut self, serial: u64) -> Option<&mut Coming> {
         self.candidate.as_mut().filter(|coming| coming.serial == serial)
     }
@@ -278,7 +278,7 @@ impl Wanted {
         (self.active_serial, self.called_off) = (serial, false);
     }
 
-    /// The version that went, and whether it was active.
+    /// Returns the removed version and whether it was active.
     fn withdraw(&mut self, serial: u64) -> Option<(Digests, bool)> {
         if let Some(coming) = self.candidate.take_if(|coming| coming.serial == serial) {
             return Some((coming.version, false));
@@ -292,8 +292,8 @@ impl Wanted {
     }
 }
 
-/// Whether a candidate may become active: it is ready on every member that is alive, and, where it is a check that
-/// somebody uses, at least one of them has called it. A member that is not alive gets the version when it is back.
+/// Returns whether the candidate is ready on all live members and was exercised on at least one member.
+/// Members that are down receive the version when they return.
 pub fn may_activate(coming: &Coming, alive: &BTreeSet<u64>) -> bool {
     let is_ready = |id: &u64| coming.ready.contains_key(id);
     !alive.is_empty() && alive.iter().all(is_ready) && coming.ready.values().any(|tried| *tried)
@@ -315,7 +315,7 @@ mod tests {
         Act::Withdraw { serial, by: Some(1), why: "it trapped".into() }
     }
 
-    /// The row after these acts.
+    /// Returns the row after applying `acts`.
     fn after(acts: &[Act]) -> Wanted {
         acts.iter().fold(Wanted::default(), |row, one| act(Some(&row), one).unwrap_or(row))
     }

@@ -1,7 +1,9 @@
-//! Several nodes under a virtual clock and network, from one seed: loss, delay, doubling, reordering, partition, broken link,
-//! crash, shutdown, restart, clocks that differ, targets that go down. What must hold has a name ([`Promise`]) and is looked for
-//! all the time; a failing seed is printed, is the same run again, and is kept in [`KEPT`]. `pair` holds scenarios of
-//! two nodes, message by message, and `trio` those of failovers and broken links.
+//! Deterministic simulation of a cluster with a virtual clock and network.
+//!
+//! It injects loss, delay, duplication, reordering, partitions, broken links, crashes, shutdowns, restarts,
+//! clock skew and failing targets, and checks each [`Promise`] continuously. A failing seed is printed; add
+//! it to [`REGRESSION_SEEDS`]. `pair` has scripted scenarios for two nodes, and `trio` for failovers and
+//! broken links.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
 
@@ -12,17 +14,17 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Plan, Promise, Sabotage, World};
 
-/// Seeds of an ordinary run; `SEEDS` at build time asks for more.
+/// Returns the seeds to run. Set `SEEDS` at build time for more.
 fn seeds() -> std::ops::Range<u64> {
     let wanted = option_env!("SEEDS").and_then(|text| text.parse().ok());
     0..wanted.unwrap_or(200)
 }
 
-/// Seeds that failed once, by plan: they run always.
+/// Seeds that failed once, by plan. They always run.
 const KEPT: [(&str, u64); 5] =
     [("skewed", 3), ("skewed", 1_026), ("blackouts", 63), ("crashing", 630), ("broken_link", 23)];
 
-/// Runs every seed and says which one failed.
+/// Runs every seed and reports the one that failed.
 fn all(name: &str, plan: impl Fn(u64) -> Plan) {
     let kept = KEPT.iter().filter(|(of, _)| *of == name).map(|(_, seed)| *seed);
     for seed in kept.chain(seeds()) {
@@ -30,7 +32,7 @@ fn all(name: &str, plan: impl Fn(u64) -> Plan) {
         let outcome = catch_unwind(AssertUnwindSafe(|| World::new(seed, plan).run()));
         assert!(
             outcome.is_ok(),
-            "seed {seed} of {name} failed; see above. Keep it: KEPT has (\"{name}\", {seed})"
+            "seed {seed} of {name} failed; see above. Add to REGRESSION_SEEDS: (\"{name}\", {seed})"
         );
     }
 }
@@ -138,7 +140,7 @@ fn registrations_and_deregistrations_after_a_failover_take_effect() {
     all("failing_over", failing_over);
 }
 
-/// What looks for broken promises finds them: each is broken on purpose.
+/// Violates each invariant on purpose, to show that it is really checked.
 #[test]
 fn every_promise_is_found_broken_when_it_is() {
     let broken = |promise: Promise, sabotage: Sabotage, plan: fn(u64) -> Plan| {

@@ -1,4 +1,4 @@
-//! Two nodes and the messages between them, which a test delivers, holds back or loses.
+//! Two nodes whose messages a test delivers, delays or drops.
 
 use muster_core::cluster::{Message, NodeId, View};
 use muster_core::naming::{
@@ -13,11 +13,11 @@ const IDS: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
 struct Pair {
     now: Millis,
-    /// how long each stood still
+    /// How long each node was stalled.
     still: [Millis; 2],
     nodes: [Naming; 2],
     lists: [BTreeMap<ServiceKey, Arc<ServiceSnapshot>>; 2],
-    /// who sent what; in the order of sending
+    /// Messages in flight with their sender, in order.
     wire: VecDeque<(usize, Message)>,
 }
 
@@ -65,7 +65,7 @@ impl Pair {
         answer
     }
 
-    /// Delivers what is under way, and what that leads to, except what `lost` picks.
+    /// Delivers messages until none is left, dropping those for which `lost` returns `true`.
     fn deliver(&mut self, lost: impl Fn(usize, &Message) -> bool) {
         for _ in 0..1_000 {
             let Some((from, message)) = self.wire.pop_front() else { return };
@@ -114,7 +114,7 @@ impl Pair {
         self.step(node, |naming, now| naming.register(now, &client, &orders(), instance)).unwrap();
     }
 
-    /// Port and health of what a node lists.
+    /// Returns the port and health of each instance that a node lists.
     fn listed(&self, node: usize) -> Vec<(u16, bool)> {
         let list = self.lists[node].get(&orders());
         list.map(|list| list.instances.iter().map(|i| (i.port, i.healthy)).collect()).unwrap_or_default()
@@ -124,7 +124,7 @@ impl Pair {
         assert_eq!([self.listed(0), self.listed(1)], [wanted, wanted]);
     }
 
-    /// A port whose client `node` judges, and one that the other does.
+    /// Returns a port whose client `node` owns.
     fn judged_by(&self, node: usize) -> u16 {
         let ring = IDS.into_iter().collect();
         let owner = |port: &u16| muster_core::cluster::owner::owner(&ring, &format!("10.0.0.5:{port}"));
@@ -152,7 +152,7 @@ fn a_registration_overtakes_a_deregistration_that_has_not_arrived() {
     pair.settle();
     pair.deregister(0, 8_080);
     pair.now = pair.now + Millis(2);
-    pair.register(1, 8_080); // nothing new to this node, which has not heard yet
+    pair.register(1, 8_080); // Unchanged for this node, which has not received the deregistration.
     pair.settle();
     pair.both(&[(8_080, true)]);
 }
@@ -169,7 +169,7 @@ fn a_node_that_stood_still_for_a_weekend_takes_part_again() {
     pair.now = pair.now + Millis::from_secs(2);
     pair.deregister(0, 8_080);
     pair.now = pair.now + Millis(2);
-    pair.register(1, 8_080); // the later word, although this node has lived less long
+    pair.register(1, 8_080); // The later write, although this node has run for less time.
     pair.settle();
     pair.both(&[(8_080, true)]);
 }
@@ -211,7 +211,7 @@ fn beats_that_another_node_hears_reach_the_one_that_judges() {
         pair.both(&[(port, true)]);
     }
     let objections = pair.nodes[1].distro_counters().unwrap().objections;
-    assert_eq!(objections, 0, "the judge was told in time");
+    assert_eq!(objections, 0, "the owner received the heartbeats in time");
     pair.pass(40, |_, _| false);
     pair.both(&[]);
 }
@@ -241,7 +241,7 @@ fn what_a_node_finds_out_does_not_outdo_a_deregistration_that_has_not_arrived() 
     let under_way = std::mem::take(&mut pair.wire);
     pair.now = pair.now + Millis::from_secs(2);
     pair.step(0, |naming, now| naming.tick(now));
-    assert_eq!(pair.listed(0), [(port, false)], "the judge has heard nothing");
+    assert_eq!(pair.listed(0), [(port, false)], "the owner has received nothing");
     pair.settle();
     pair.wire.extend(under_way);
     pair.settle();
@@ -258,7 +258,7 @@ fn a_new_judge_gives_clients_their_full_time() {
         pair.beat(0, port);
         pair.pass(5, |_, _| false);
     }
-    // the judge is gone; the other has heard nothing for a minute
+    // The owner is down, and the other node has seen no heartbeat for a minute.
     pair.see(1, false);
     pair.pass(14, |_, _| true);
     assert_eq!(pair.listed(1), [(port, true)]);
@@ -272,7 +272,7 @@ fn a_new_judge_gives_clients_their_full_time() {
 fn a_judge_that_hands_a_client_over_says_how_long_it_was_silent() {
     let mut pair = Pair::new();
     let port = pair.judged_by(1);
-    pair.see(0, false); // it judges all
+    pair.see(0, false); // It owns all clients now.
     pair.see(1, false);
     pair.register(0, port);
     pair.deliver(|_, _| false);
@@ -310,7 +310,7 @@ fn what_was_lost_is_found_by_a_verify_with_one_small_message() {
         pair.register(0, port);
     }
     pair.settle();
-    // a node that lost half of it without noticing: it was replaced by an empty one
+    // Simulate unnoticed data loss by replacing the node with an empty one.
     pair.nodes[1] = Naming::default();
     pair.nodes[1].join(IDS[1]);
     pair.lists[1].clear();
@@ -341,7 +341,7 @@ fn n339_connections_of_a_node_that_is_gone_are_forgotten_after_three_minutes() {
     assert_eq!(pair.listed(1), [(9_000, true)]);
     pair.pass(12, |_, _| true);
     assert_eq!(pair.listed(1), []);
-    // it was only cut off: its connection is there, and it says so
+    // It was only partitioned, and restores its connection's instance.
     pair.see(1, true);
     pair.pass(10, |_, _| false);
     pair.both(&[(9_000, true)]);

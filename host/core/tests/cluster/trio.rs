@@ -13,12 +13,12 @@ type List = Vec<(u16, u8)>;
 
 struct Trio {
     now: Millis,
-    /// how far the clock of the first node is ahead
+    /// How far the clock of the first node is ahead.
     skew: Millis,
     nodes: [Naming; 3],
-    /// every list that each node has published
+    /// Every list that each node has published.
     lists: [Vec<List>; 3],
-    /// sender and receiver
+    /// Sender and receiver.
     broken: BTreeSet<(usize, usize)>,
     inquiries: usize,
 }

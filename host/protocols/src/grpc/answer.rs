@@ -1,22 +1,22 @@
-//! What a unary request is answered with.
+//! Encoded responses to unary requests.
 
 use super::payload::{Payload, start};
 use bytes::Bytes;
 
-/// Bytes up to which a body is put together: it fits into one frame of HTTP/2.
+/// Bodies up to this size are copied into one buffer, which fits into one HTTP/2 frame.
 const COPIED: usize = 15 << 10;
 
-/// One message. A long part of it may be shared with other answers.
+/// An encoded response. A large part of it may be shared with other responses.
 #[derive(Debug)]
 pub struct Answer {
-    /// as it is sent, from its length on
+    /// The start of the framed message, including the length prefix.
     first: Bytes,
-    /// what is shared, and what goes behind it. Boxed: most have none, and an answer is moved often
+    /// The shared part and the tail. Boxed, because most responses have none and are moved often.
     rest: Option<Box<[Bytes; 2]>>,
 }
 
 impl Answer {
-    /// Of type `kind`, with a body in three pieces. Of a long one only the first is copied.
+    /// Builds a response of type `kind` from three parts. Of a large body, only `head` is copied.
     pub(super) fn of_pieces(kind: &str, head: &[u8], shared: Bytes, tail: Bytes) -> Self {
         let length = head.len() + shared.len() + tail.len();
         let mut first = start(kind, length, if length > COPIED { head.len() } else { length });
@@ -29,7 +29,7 @@ impl Answer {
         Self { first: first.into(), rest: None }
     }
 
-    /// What goes over the wire, in order.
+    /// Returns the chunks to send, in order.
     pub(super) fn pieces(self) -> impl Iterator<Item = Bytes> {
         std::iter::once(self.first).chain(self.rest.into_iter().flat_map(|rest| *rest))
     }

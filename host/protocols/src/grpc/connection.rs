@@ -1,7 +1,7 @@
-//! A connection: one HTTP/2 transport, who is at its other end, and what is waiting to be sent there.
+//! A gRPC connection: one HTTP/2 transport, its client and its outgoing messages.
 //!
-//! What waits is bounded by construction: one place per subject, holding the newest message, and a short queue for everything
-//! else. A slow receiver costs memory per subject, never per change.
+//! The outbox is bounded: it holds the newest message per key, and a short queue for everything else. A slow
+//! receiver costs memory per key, never per change.
 
 mod outbox;
 mod session;
@@ -22,25 +22,26 @@ use std::task::Waker;
 use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 
-/// Time for which a client may take nothing of what waits for it, in milliseconds.
-/// Source: Nacos `NacosRuntimeConnectionEjector` (pushes blocked for more than 300 s).
+/// Maximum time for which a client may read none of its pending messages. Source: Nacos
+/// `NacosRuntimeConnectionEjector` (pushes blocked for more than 300 s).
 pub(super) const BLOCKED: Millis = Millis::from_secs(300);
-/// Most characters that are kept of what a client says of itself.
+/// Maximum stored length of each string in a client's setup.
 const LONGEST_WORD: usize = 256;
-/// Labels of a client that are kept.
+/// Maximum number of stored labels per client.
 pub(super) const MOST_LABELS: usize = 16;
 
-/// Which port a transport came in by, which decides what it may ask for. Source: Nacos `RemoteConstants`.
+/// The port that accepted a connection, which determines the allowed requests. Source: Nacos
+/// `RemoteConstants`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// the port of clients
+    /// The client port.
     Sdk,
-    /// the port of other members
+    /// The member port.
     Cluster,
 }
 
 impl Source {
-    /// Nacos's word for it.
+    /// Returns the name that Nacos uses.
     pub(super) const fn word(self) -> &'static str {
         match self {
             Self::Sdk => "sdk",
@@ -49,41 +50,41 @@ impl Source {
     }
 }
 
-/// What a client said of itself in its setup.
+/// Client details from the setup request.
 #[derive(Clone, Debug, Default)]
 pub struct Setup {
-    /// client and version, such as `Nacos-Java-Client:v2.4.2`
+    /// Client name and version, such as `Nacos-Java-Client:v2.4.2`.
     pub agent: ArcStr,
-    /// application name
+    /// Application name.
     pub app: ArcStr,
-    /// its namespace, for people to read
+    /// The client's namespace, for display only.
     pub tenant: ArcStr,
-    /// label `module`
+    /// The `module` label.
     pub module: ArcStr,
-    /// its other labels, of which the first few are kept
+    /// The first few other labels.
     pub labels: BTreeMap<ArcStr, ArcStr>,
 }
 
-/// A word of a client, of which only the beginning is kept.
+/// Truncates a client-supplied string.
 pub(super) fn word(text: &str) -> ArcStr {
     let end = text.char_indices().nth(LONGEST_WORD).map_or(text.len(), |(at, _)| at);
     text[..end].into()
 }
 
-/// One transport.
+/// State of one HTTP/2 connection.
 #[derive(Debug)]
 pub struct Connection {
     /// `<accept time ms>_<ip>_<port>`
     pub id: ArcStr,
-    /// the other end
+    /// The peer's socket address.
     pub remote: SocketAddr,
-    /// its address as text
+    /// The peer's IP address as a string.
     pub ip: ArcStr,
-    /// which port it came in by
+    /// The port that accepted it.
     pub source: Source,
-    /// when it was accepted
+    /// Time of acceptance.
     pub since: Millis,
-    /// whether it is encrypted
+    /// Whether it uses TLS.
     pub tls: AtomicBool,
     setup: SetOnce<Setup>,
     streaming: AtomicBool,
@@ -93,12 +94,12 @@ pub struct Connection {
     outbox: Mutex<Outbox>,
     /// The login of its latest authenticated request.
     pub(super) session: Session,
-    /// ends the transport
+    /// Cancel to close the connection.
     pub close: CancellationToken,
 }
 
 impl Connection {
-    /// A transport that was accepted at `now`.
+    /// Creates a connection accepted at `now`.
     pub(super) fn new(now: Millis, remote: SocketAddr, source: Source) -> Self {
         let ip = remote.ip().to_canonical();
         Self {
@@ -119,7 +120,7 @@ impl Connection {
         }
     }
 
-    /// What the client said of itself; none before its setup.
+    /// Returns the client's details, or `None` before setup.
     pub fn setup(&self) -> Option<&Setup> {
         self.setup.get()
     }
@@ -129,47 +130,45 @@ impl Connection {
         self.setup().is_some_and(|setup| setup.module == "config")
     }
 
-    /// Takes the setup; a second one changes nothing (N218). Answers whether it was the first.
+    /// Stores the setup and returns `true`, unless there already is one (N218).
     pub(super) fn register(&self, setup: Setup) -> bool {
         self.setup.set(setup).is_ok()
     }
 
-    /// Waits for the setup.
     pub(super) async fn set_up(&self) {
         self.setup.wait().await;
     }
 
-    /// Opens the stream; false when there is one already.
+    /// Marks the stream as open. Returns `false` if it already was.
     pub(super) fn open_stream(&self) -> bool {
         !self.streaming.swap(true, Ordering::AcqRel)
     }
 
-    /// Whether there is a stream, on which a setup may be on its way.
+    /// Returns whether a stream is open, on which a setup may be in flight.
     pub(super) fn has_stream(&self) -> bool {
         self.streaming.load(Ordering::Acquire)
     }
 
-    /// Counts a message that was not taken, and answers how many in a row that makes.
+    /// Records a failed push and returns the number of consecutive failures.
     pub fn not_taken(&self) -> u32 {
         self.untaken.fetch_add(1, Ordering::Relaxed).saturating_add(1)
     }
 
-    /// Ends the row.
+    /// Resets the number of consecutive failures.
     pub fn taken(&self) {
         self.untaken.store(0, Ordering::Relaxed);
     }
 
-    /// Notes a sign of life.
+    /// Records activity at `now`.
     pub(super) fn seen(&self, now: Millis) {
         self.active.fetch_max(now.0, Ordering::Relaxed);
     }
 
-    /// When there was one.
     pub(super) fn last_active(&self) -> Millis {
         Millis(self.active.load(Ordering::Relaxed))
     }
 
-    /// How long there was none.
+    /// Returns the time since the last activity.
     pub(super) fn idle(&self, now: Millis) -> Millis {
         now.since(self.last_active())
     }
@@ -195,31 +194,31 @@ impl Connection {
         self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a message; a client that lets thousands of them wait is disconnected.
+    /// Queues a message, or closes the connection if the queue is full.
     pub(super) fn send(&self, now: Millis, message: Message) {
         if !self.outbox().send(now, message) {
-            tracing::warn!(connection = &*self.id, "closed: it does not take what it is sent");
+            tracing::warn!(connection = &*self.id, "closing connection: the client is not reading its messages");
             self.close.cancel();
         }
     }
 
-    /// Sends something whose answer is awaited.
+    /// Queues a request that the client must acknowledge.
     pub fn ask(&self, now: Millis, question: Arc<dyn Question>) {
         self.send(now, Message::Asked(question));
     }
 
-    /// Whether it is to be asked now if anybody is there: once for each silence.
+    /// Starts a liveness detection. Returns `false` if one is already in progress.
     pub(super) fn detects(&self) -> bool {
         !self.detecting.swap(true, Ordering::Relaxed)
     }
 
-    /// Sends something whose answer is awaited, in place of what still waits in the same place. `since`: when the change
-    /// happened that it tells of.
+    /// Queues a push, replacing any pending one with the same key. `since` is the time of the change that it
+    /// reports.
     pub fn push(&self, now: Millis, place: Place, question: Arc<dyn Question>, since: Millis) {
         self.outbox().push(now, place, question, since);
     }
 
-    /// The next thing to send; remembers whom to wake when there is none. None after a close.
+    /// Returns the next message, `Some(None)` once closed, or `None` after registering `waker`.
     pub(super) fn next(&self, now: impl Fn() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
         let mut outbox = self.outbox();
         loop {
@@ -235,37 +234,37 @@ impl Connection {
         }
     }
 
-    /// Lets the next silence be asked about again.
+    /// Allows the next liveness detection.
     pub(super) fn detected(&self) {
         self.detecting.store(false, Ordering::Relaxed);
     }
 
-    /// Completes the message `id`; none when nobody waits for it (N229).
+    /// Completes the request `id`. Returns `None` if it is not pending (N229).
     pub(super) fn acknowledged(&self, id: u64) -> Option<Sent> {
         self.outbox().acknowledged(id)
     }
 
-    /// Takes out the pushes that nobody acknowledged within `patience`.
+    /// Removes and returns the requests that were not acknowledged within `timeout`.
     pub(super) fn overdue(&self, now: Millis, patience: Millis) -> Vec<Sent> {
         self.outbox().overdue(now, patience)
     }
 
-    /// Whether something waits to be sent.
+    /// Returns whether any message is waiting to be sent.
     pub(super) fn has_news(&self) -> bool {
         self.outbox().blocked().is_some()
     }
 
-    /// Whether the client has taken nothing of what waits for it for too long.
+    /// Returns whether the client has read none of its pending messages for too long.
     pub(super) fn is_stuck(&self, now: Millis) -> bool {
         self.outbox().blocked().is_some_and(|since| now.since(since) > BLOCKED)
     }
 
-    /// Whether the transport is over, or about to be.
+    /// Returns whether the connection is closed or closing.
     pub fn is_over(&self) -> bool {
         self.close.is_cancelled()
     }
 
-    /// Ends the stream and forgets what was waiting.
+    /// Ends the stream and discards pending messages.
     pub(super) fn shut(&self) {
         self.outbox().shut();
     }

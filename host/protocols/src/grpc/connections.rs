@@ -1,4 +1,4 @@
-//! All connections of the node, and how many each client address has.
+//! Registry of the node's connections, with counts per client address.
 
 use super::Options;
 use super::connection::Connection;

@@ -1,7 +1,8 @@
-//! A socket that holds back what is written until the writer has nothing more to do.
+//! Write coalescing: a socket that buffers writes until the writer yields.
 //!
-//! The HTTP/2 library writes each frame of more than 256 bytes by itself: an answer and its status are two system calls and two
-//! packets, a list of 100 instances four. Each costs more than copying all of them. Nothing is kept between two writes.
+//! The HTTP/2 library writes each frame above 256 bytes separately: a response and its status take two system
+//! calls and packets, a list of 100 instances four. Each costs more than copying all the data. The buffer is
+//! freed after every flush.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
@@ -10,16 +11,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Bytes that are held back; then the writer waits for the socket.
+/// When the buffer is full, the writer waits for the socket.
 const MOST: usize = 64 << 10;
 
-/// Read and written through a reference, within [`Corked::drive`].
+/// A buffering socket. Read and write it through a reference, within [`Corked::drive`].
 pub(super) struct Corked<I: AsyncWrite + Unpin>(Mutex<Inner<I>>);
 
 struct Inner<I> {
     socket: I,
     held: Vec<u8>,
-    /// bytes of it that the socket has taken
+    /// Number of buffered bytes already written to the socket.
     sent: usize,
 }
 
@@ -41,15 +42,12 @@ impl<I: AsyncWrite + Unpin> Corked<I> {
         Self(Mutex::new(Inner { socket, held: Vec::new(), sent: 0 }))
     }
 
-    /// Only one task has it: nobody ever waits here.
+    /// Never contended: only one task uses the socket.
     fn inner(&self) -> MutexGuard<'_, Inner<I>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Polls `work` to its end, and sends after each time what it wrote.
-    ///
-    /// # Errors
-    /// Those of the socket.
+    /// Polls `work` to completion, flushing after every poll.
     pub(super) async fn drive<T>(&self, mut work: impl FnMut(&mut Context<'_>) -> Poll<T>) -> io::Result<T> {
         poll_fn(|context| {
             // If the socket is still busy, `work` may fill the buffer and then waits for it.
@@ -104,7 +102,7 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for &Corked<I> {
         true
     }
 
-    /// Left to [`Corked::drive`]: the library asks for it after each frame.
+    /// Does nothing, because the library flushes after every frame. [`Corked::drive`] flushes instead.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -1,4 +1,4 @@
-//! How connections and pushes went since the start.
+//! Connection and push metrics.
 
 use muster_base::histogram::DurationHistogram;
 use muster_base::tally::Tallied;
@@ -6,38 +6,38 @@ use muster_core::Millis;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Bounds of the buckets of the time from change to acknowledgement, in milliseconds. Half a second of it is the
-/// push delay.
+/// Histogram bucket bounds for the time from a change to its acknowledgement, in milliseconds. The push delay
+/// accounts for 500 ms of it.
 const LATENCY_BOUNDS: [u64; 10] = [10, 50, 200, 500, 600, 750, 1_000, 2_000, 5_000, 10_000];
 
-/// How pushes to connections went since the start.
+/// Snapshot of the connection and push metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GrpcCounters {
-    /// transports now
+    /// Open connections.
     pub connections: u64,
-    /// pushes that were acknowledged
+    /// Acknowledged pushes.
     pub acknowledged: u64,
-    /// pushes that failed or were not acknowledged in time; each was made again
+    /// Pushes that failed or timed out. Each was retried.
     pub failed: u64,
-    /// pushes that were not made because too many waited
+    /// Pushes dropped because too many were pending.
     pub dropped: u64,
-    /// transports refused because of a limit
+    /// Connections rejected by a limit.
     pub refused: u64,
-    /// transports on which no TLS could be agreed
+    /// Failed TLS handshakes.
     pub handshakes_failed: u64,
-    /// clients that were asked to go elsewhere
+    /// Clients that were asked to reconnect to another member.
     pub resets: u64,
-    /// bytes of requests that are being received or answered now
+    /// Bytes of requests currently being received or handled.
     pub held_bytes: u64,
 }
 
-/// Outcomes, as metrics call them.
+/// Metric labels of request outcomes.
 pub const OUTCOMES: [&str; 3] = ["answered", "refused", "failed"];
 
-/// How unary requests of one type went, by [`OUTCOMES`].
+/// Statistics for one type of unary request, by [`OUTCOMES`].
 pub type Requests = Tallied<{ OUTCOMES.len() }>;
 
-/// How pushes went.
+/// Live connection and push counters.
 #[derive(Debug)]
 pub struct Counts {
     failed: AtomicU64,
@@ -62,17 +62,17 @@ impl Default for Counts {
 }
 
 impl Counts {
-    /// A push was not taken, and is made again.
+    /// Records a failed push, which is retried.
     pub fn failed(&self) {
         one_more(&self.failed);
     }
 
-    /// So many pushes were not made because too many waited.
+    /// Records pushes dropped because too many were pending.
     pub fn dropped(&self, pushes: u64) {
         self.dropped.fetch_add(pushes, Ordering::Relaxed);
     }
 
-    /// A push was acknowledged so long after the change.
+    /// Records an acknowledged push and the time since its change.
     pub fn acknowledged(&self, after: Millis) {
         self.latency.observe(Duration::from_millis(after.0));
     }
@@ -96,7 +96,6 @@ impl Counts {
     }
 }
 
-/// Adds one.
 pub(super) fn one_more(count: &AtomicU64) {
     count.fetch_add(1, Ordering::Relaxed);
 }

@@ -1,6 +1,8 @@
-//! Messages on HTTP/2: five bytes and a payload each. Written here rather than taken from tonic, because what a
-//! node sends is mostly one list for many: all transports share its bytes until they write them, and a
-//! connection that is silent has no buffers. Source: gRPC over HTTP/2, `PROTOCOL-HTTP2.md`.
+//! gRPC message framing: a five-byte prefix and a payload.
+//!
+//! Implemented here instead of using tonic, so that all connections can share the bytes of one instance list
+//! until they write them, and idle connections need no buffers. Source: gRPC over HTTP/2,
+//! `PROTOCOL-HTTP2.md`.
 
 use super::answer::Answer;
 use super::compression::{self, Encoding};
@@ -17,20 +19,20 @@ use prost::{DecodeError, Message};
 use std::pin::Pin;
 use tonic::Status;
 
-/// What goes before a message: a flag and a length.
+/// Length of the message prefix: a compression flag and a length.
 const PREFIX: usize = 5;
 /// Maximum encoded size of the metadata of a payload (type, headers and client address), in bytes.
 const MAX_METADATA_BYTES: usize = 64 << 10;
 /// Field number of the metadata in a payload.
 const METADATA_FIELD: u32 = 2;
-/// Trailer that ends a reply.
+/// Trailer that ends a response.
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Reads the messages of a request.
 #[derive(Debug)]
 pub(super) struct Up<B> {
     body: B,
-    /// the beginning of a message that is not complete
+    /// The start of an incomplete message.
     partial: BytesMut,
     limit: usize,
     encoding: Encoding,
@@ -42,7 +44,7 @@ impl<B: HttpBody<Data = Bytes> + Unpin> Up<B>
 where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    /// Of a request whose messages have at most `limit` bytes.
+    /// Creates a reader that accepts messages of at most `limit` bytes.
     pub(super) fn new(request: http::Request<B>, limit: usize, share: Share) -> Self {
         let encoding = Encoding::of(request.headers());
         Self { body: request.into_body(), partial: BytesMut::new(), limit, encoding, share }
@@ -65,9 +67,9 @@ where
             self.partial = partial;
             let Some(data) = self.data().await? else {
                 let cut_off = !self.partial.is_empty();
-                return if cut_off { Err(Status::internal("the message is cut off")) } else { Ok(None) };
+                return if cut_off { Err(Status::internal("truncated message")) } else { Ok(None) };
             };
-            // Mostly one message is one frame: it is decoded where it is.
+            // Fast path: decode in place if the frame holds exactly one message.
             if self.partial.is_empty()
                 && let Some(length) = self.length(&data)?
                 && data.len() == PREFIX + length
@@ -78,10 +80,10 @@ where
         }
     }
 
-    /// The message of a unary call: one, and nothing after it.
+    /// Reads the only message of a unary call.
     ///
     /// # Errors
-    /// As [`Up::next`], or it is not one.
+    /// Fails like [`Up::next`], or if there is not exactly one message.
     pub(super) async fn only(&mut self) -> Result<Payload, Status> {
         let message = self.next().await?.ok_or_else(|| Status::internal("a unary call without a message"))?;
         let ended = self.partial.is_empty() && self.body.is_end_stream();
@@ -102,19 +104,19 @@ where
         decoded(message)
     }
 
-    /// The length of the message that begins here; none while that is not known.
+    /// Returns the length of the message at `start`, or `None` if its prefix is incomplete.
     fn length(&self, start: &[u8]) -> Result<Option<usize>, Status> {
         let Some([flag, length @ ..]) = start.first_chunk::<PREFIX>() else { return Ok(None) };
         match (flag, self.encoding) {
             (0, _) | (1, Encoding::Gzip) => {}
             (1, Encoding::Unsupported) => return Err(compression::unsupported()),
             _ => {
-                return Err(Status::internal(format!("the flag of a message is {flag} without an encoding")));
+                return Err(Status::internal(format!("message has compression flag {flag} but no encoding")));
             }
         }
         let length = u32::from_be_bytes(*length) as usize;
         if length > self.limit {
-            let text = format!("a message of {length} bytes is longer than {}", self.limit);
+            let text = format!("message of {length} bytes exceeds the limit of {}", self.limit);
             return Err(Status::resource_exhausted(text));
         }
         Ok(Some(length))
@@ -138,7 +140,7 @@ where
 }
 
 fn decoded(message: Bytes) -> Result<Payload, Status> {
-    let invalid = |error| Status::internal(format!("no payload: {error}"));
+    let invalid = |error| Status::internal(format!("invalid payload: {error}"));
     // Checked before decoding: a map of small headers takes many times its encoded size.
     if message.len() > MAX_METADATA_BYTES && metadata_bytes(&message).map_err(invalid)? > MAX_METADATA_BYTES {
         let text = format!("the headers of a request may have at most {MAX_METADATA_BYTES} bytes");
@@ -161,19 +163,19 @@ fn metadata_bytes(mut message: &[u8]) -> Result<usize, DecodeError> {
     Ok(total)
 }
 
-/// Sends what goes before the messages of a reply.
+/// Sends the response headers.
 pub(super) fn begin(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
     let mut response = Response::new(());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     respond.send_response(response, false)
 }
 
-/// Sends what goes behind them.
+/// Sends the trailers of a successful response.
 pub(super) fn end(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
     stream.send_trailers(HeaderMap::from_iter([(STATUS, HeaderValue::from_static("0"))]))
 }
 
-/// Sends a whole reply: one message, or why there is none.
+/// Sends a complete response: one message or an error status.
 pub(super) fn reply(respond: &mut SendResponse<Bytes>, answer: Result<Answer, Status>) {
     let sent = match answer {
         Ok(message) => begin(respond).and_then(|mut stream| {
@@ -183,7 +185,7 @@ pub(super) fn reply(respond: &mut SendResponse<Bytes>, answer: Result<Answer, St
         Err(status) => respond.send_response(status.into_http(), true).map(drop),
     };
     if let Err(error) = sent {
-        tracing::debug!(%error, "a call was given up before its answer");
+        tracing::debug!(%error, "call was cancelled before its response was sent");
     }
 }
 

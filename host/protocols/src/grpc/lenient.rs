@@ -1,41 +1,41 @@
-//! Reading what SDKs of many languages write: a null counts as left out, a number may be written as text and the
-//! other way round. Source: Nacos reads with Jackson, which does the same.
+//! Lenient deserializers for the JSON of various SDKs: null means absent, and numbers and strings are
+//! interchangeable. Source: Nacos uses Jackson, which does the same.
 
 use muster_core::Metadata;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, Visitor};
 use std::fmt;
 
-/// Text; a number or a truth value counts as its own text, null as "".
+/// Deserializes a string. Numbers and booleans are converted, and null is empty.
 pub fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     deserializer.deserialize_any(Text)
 }
 
-/// A whole number; text is parsed, a fraction cut off, null counts as 0.
+/// Deserializes an integer. Strings are parsed, fractions are truncated, and null is 0.
 pub fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     #[allow(
         clippy::cast_possible_truncation,
-        reason = "saturates, and ports and pages are checked afterwards"
+        reason = "the cast saturates, and ports and pages are validated afterwards"
     )]
     deserializer.deserialize_any(Number).map(|number| number.unwrap_or_default() as i64)
 }
 
-/// A weight; null counts as 1.
+/// Deserializes a weight. Null is 1.
 pub fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     deserializer.deserialize_any(Number).map(|number| number.unwrap_or(1.0))
 }
 
-/// A truth value; null counts as false.
+/// Deserializes a boolean. Null is `false`.
 pub fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     deserializer.deserialize_any(Flag).map(Option::unwrap_or_default)
 }
 
-/// A truth value; null counts as true.
+/// Deserializes a boolean. Null is `true`.
 pub fn yes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     deserializer.deserialize_any(Flag).map(|flag| flag.unwrap_or(true))
 }
 
-/// A map of texts; null counts as empty, and so does a null in it.
+/// Deserializes a string map. A null map or value is empty.
 pub fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Metadata, D::Error> {
     #[derive(Deserialize)]
     struct One(#[serde(deserialize_with = "text")] String);

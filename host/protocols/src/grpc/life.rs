@@ -1,4 +1,5 @@
-//! The life of connections: who is silent is asked, who stays silent or takes nothing is closed.
+//! Connection liveness: probes idle clients and closes unresponsive or stalled connections.
+//!
 //! Source: Nacos `NacosRuntimeConnectionEjector`.
 
 use super::Server;
@@ -15,18 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Silence after which a client is asked whether it is there, in milliseconds.
-/// Source: Nacos `NacosRuntimeConnectionEjector.KEEP_ALIVE_TIME`.
+/// Idle time after which a client is sent a detection request. Source: Nacos
+/// `NacosRuntimeConnectionEjector.KEEP_ALIVE_TIME`.
 const SILENCE: Millis = Millis::from_secs(20);
-/// Silence after which it has gone even if it could not be asked because it takes nothing, in milliseconds.
+/// Idle time after which a connection is closed even if the detection request could not be sent.
 const GONE: Millis = Millis::from_secs(26);
-/// Time from a transport to its setup, in milliseconds. SDKs take well under a second.
+/// Maximum time from accept to setup. SDKs take well under a second.
 const NO_SETUP: Millis = Millis::from_secs(60);
-/// How often connections are looked at. Nacos looks every 3 s; a lost push is noticed sooner this way.
+/// Interval between sweeps. Nacos uses 3 s; a shorter one detects lost pushes sooner.
 const LOOK: Duration = Duration::from_millis(500);
 
 impl Server {
-    /// Looks at all connections from time to time, and repeats what was not acknowledged.
+    /// Periodically retries unacknowledged requests and closes dead connections.
     pub(super) async fn look_after(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
         loop {
             tokio::select! {
@@ -46,7 +47,7 @@ impl Server {
                     );
                     self.reload_client(&connection.id, None);
                 }
-                // Its listeners would hear nothing here, and not every SDK leaves after an error.
+                // Its listeners would get no notifications here, and not every SDK reconnects after an error.
                 let is_unserved = !is_loaded && connection.is_config_client();
                 let unserved = is_unserved.then_some("the durable data of this node are not loaded");
                 if let Some(why) = unserved.or_else(|| hopeless(&connection, now)) {
@@ -61,7 +62,7 @@ impl Server {
 }
 
 impl Server {
-    /// Asks whether anybody is there, unless that was asked already.
+    /// Sends a detection request unless one is pending.
     fn detect(&self, connection: &Connection, now: Millis) {
         if connection.detects() {
             connection.ask(now, Arc::new(Detection { clock: self.clock.clone() }));
@@ -69,14 +70,14 @@ impl Server {
     }
 }
 
-/// Is anybody there?
+/// `ClientDetectionRequest`, a liveness probe.
 struct Detection {
     clock: Clock,
 }
 
 impl std::fmt::Debug for Detection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Detection")
+        f.write_str("DetectionRequest")
     }
 }
 
@@ -95,26 +96,26 @@ impl Question for Detection {
 
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         if by.idle(self.clock.now()) < ANSWER_PATIENCE {
-            // It has spoken since, only not to this.
+            // The client has been active since, although it ignored this request.
             by.detected();
         } else {
-            tracing::info!(connection = &*by.id, "client silent: connection closed");
+            tracing::info!(connection = &*by.id, "closing connection: the client did not respond to a detection request");
             by.close.cancel();
         }
         Box::pin(std::future::ready(()))
     }
 }
 
-/// Why a connection has to go, if it has to.
+/// Returns why the connection must be closed, if it must.
 fn hopeless(connection: &Connection, now: Millis) -> Option<&'static str> {
     let silent = connection.idle(now);
     if connection.setup().is_none() {
-        return (silent >= NO_SETUP).then_some("there was no setup");
+        return (silent >= NO_SETUP).then_some("no setup request was received");
     }
     if silent >= GONE {
-        return Some("the client is silent");
+        return Some("the client is unresponsive");
     }
-    connection.is_stuck(now).then_some("the client takes nothing")
+    connection.is_stuck(now).then_some("the client is not reading its messages")
 }
 
 #[cfg(test)]

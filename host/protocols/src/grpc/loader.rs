@@ -1,4 +1,5 @@
-//! Spreading connections over members: how many there are, and asking some of them to go elsewhere.
+//! Connection rebalancing: counts connections and asks clients to reconnect to other members.
+//!
 //! Source: Nacos `ServerLoaderController`, `ConnectionManager.loadCount`.
 
 use super::Server;
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// `ip:port` of the server to which a client is sent.
+/// The server to which a client is redirected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Elsewhere {
     ip: String,
@@ -21,7 +22,7 @@ struct Elsewhere {
 }
 
 impl Elsewhere {
-    /// Reads `ip:port`; none when it is something else.
+    /// Parses `ip:port`.
     fn parse(text: &str) -> Option<Self> {
         let (ip, port) = text.trim().rsplit_once(':')?;
         let _: u16 = port.parse().ok()?;
@@ -29,11 +30,11 @@ impl Elsewhere {
     }
 }
 
-/// `ConnectResetRequest`: please go elsewhere; to any other server when none is named.
+/// `ConnectResetRequest`: asks a client to reconnect to the given server, or to any other.
 #[derive(Debug)]
 struct Reset(Option<Elsewhere>);
 
-/// What it says beside what all messages do.
+/// The fields specific to a reset request.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ResetBody<'a> {
@@ -56,37 +57,37 @@ impl Question for Reset {
     }
 
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
-        tracing::info!(connection = &*by.id, "reset not answered: connection closed");
+        tracing::info!(connection = &*by.id, "closing connection: the reset request was not acknowledged");
         by.close.cancel();
         Box::pin(std::future::ready(()))
     }
 }
 
-/// How many connections a node has.
+/// Connection counts of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Loaded {
-    /// of clients that are set up
+    /// Client connections that have completed setup.
     pub clients: usize,
-    /// of whomever
+    /// All connections.
     pub all: usize,
 }
 
 impl Server {
-    /// How many connections there are.
+    /// Returns the connection counts.
     pub fn loaded(&self) -> Loaded {
         let all = self.connections.all();
         Loaded { clients: all.iter().filter(|connection| is_client(connection)).count(), all: all.len() }
     }
 
-    /// All clients by connection id, as Nacos shows them.
+    /// Returns all clients by connection id, in Nacos's format.
     pub fn loaded_connections(&self) -> BTreeMap<String, Value> {
         let all = self.connections.all();
         let clients = all.iter().filter(|connection| is_client(connection));
         clients.map(|connection| (connection.id.to_string(), shown(connection))).collect()
     }
 
-    /// Asks one client to go elsewhere: to `redirect` (`ip:port`), or to any other server. Answers whether there is
-    /// such a client.
+    /// Asks one client to reconnect to `redirect` (`ip:port`) or to any other server. Returns whether the
+    /// client exists.
     pub fn reload_client(&self, id: &str, redirect: Option<&str>) -> bool {
         let connection = self.connections.get(id).filter(|connection| is_client(connection));
         connection.is_some_and(|connection| {
@@ -95,7 +96,7 @@ impl Server {
         })
     }
 
-    /// Asks as many clients to go elsewhere as there are beyond `keep`; answers how many that were.
+    /// Asks the clients in excess of `keep` to reconnect elsewhere, and returns their number.
     pub fn reload(&self, keep: usize, redirect: Option<&str>) -> usize {
         let clients = self.clients_newest_first();
         let surplus = clients.len().saturating_sub(keep);

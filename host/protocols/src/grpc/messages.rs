@@ -1,4 +1,5 @@
-//! Bodies of requests and responses: lenient in what is read, complete and without nulls in what is written.
+//! Request and response bodies. Parsing is lenient; output is complete and has no nulls.
+//!
 //! Source: Nacos `com.alibaba.nacos.api.remote`.
 
 use super::lenient;
@@ -9,25 +10,25 @@ use serde::{Deserialize, Serialize};
 
 /// Result codes on the wire. Source: Nacos `NacosException`, `ResponseCode`.
 pub mod codes {
-    /// `resultCode` of success
+    /// `resultCode` of a success.
     pub const SUCCESS: i32 = 200;
-    /// `resultCode` of failure, and an unexpected error
+    /// `resultCode` of a failure, and `errorCode` of an unexpected error.
     pub const FAIL: i32 = 500;
-    /// the node is not ready
+    /// The node is not ready.
     pub const STARTING: i32 = 300;
-    /// no setup came before
+    /// The connection has not completed setup.
     pub const UNREGISTERED: i32 = 301;
-    /// no handler for the type
+    /// The request type has no handler.
     pub const NO_HANDLER: i32 = 302;
-    /// bad input
+    /// The input is invalid.
     pub const INVALID: i32 = 400;
-    /// whoever asks may not
+    /// Access is denied.
     pub const NO_RIGHT: i32 = 403;
-    /// the connection has gone
+    /// The connection is closed.
     pub const DISCONNECTED: i32 = -401;
-    /// undecodable, or not allowed from this side
+    /// The request is undecodable or not allowed on this port.
     pub const BAD_GATEWAY: i32 = 502;
-    /// over a limit
+    /// A limit is exceeded.
     pub const OVER_THRESHOLD: i32 = 503;
 }
 
@@ -41,11 +42,11 @@ pub(super) struct ConnectionSetup {
     pub tenant: String,
     #[serde(deserialize_with = "lenient::texts")]
     pub labels: Metadata,
-    /// present, even when empty: the client waits for ours
+    /// If present, even when empty, the client waits for the server's abilities.
     pub ability_table: Option<IgnoredAny>,
 }
 
-/// What a response on the stream says of the push it answers.
+/// A client's response to a push.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Ack {
@@ -56,17 +57,17 @@ pub(super) struct Ack {
 }
 
 impl Ack {
-    /// Whether the client took the push; one that does not say so did.
+    /// Returns whether the client accepted the push. A missing result means success.
     pub(super) fn is_success(&self) -> bool {
         self.result_code.map_or(self.success.unwrap_or(true), |code| code == i64::from(codes::SUCCESS))
     }
 }
 
-/// A response that says nothing else.
+/// A body without fields of its own.
 #[derive(Serialize)]
 pub struct Empty {}
 
-/// A successful response with whatever else it holds.
+/// A successful response with additional fields.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Reply<T: Serialize> {
@@ -78,7 +79,6 @@ pub(super) struct Reply<T: Serialize> {
 }
 
 impl<T: Serialize> Reply<T> {
-    /// Success.
     pub(super) const fn of(rest: T) -> Self {
         Self { result_code: codes::SUCCESS, error_code: 0, rest, success: true }
     }
@@ -91,7 +91,7 @@ pub struct Failure {
     pub result_code: i32,
     /// `errorCode`
     pub error_code: i32,
-    /// for people
+    /// Human-readable description.
     pub message: String,
 }
 
@@ -105,22 +105,22 @@ struct FailureBody<'a> {
 }
 
 impl Failure {
-    /// A fixed code, as the front end answers before a handler is asked.
+    /// Creates a failure with `resultCode` 500, as used before a handler is called.
     pub fn fixed(error_code: i32, message: impl Into<String>) -> Self {
         Self { result_code: codes::FAIL, error_code, message: message.into() }
     }
 
-    /// A coded exception of a handler: result and error code are the same.
+    /// Creates a failure like a handler's coded exception, with equal result and error codes.
     pub fn coded(code: i32, message: impl Into<String>) -> Self {
         Self { result_code: code, error_code: code, message: message.into() }
     }
 
-    /// A coded unchecked exception: its text carries its own code (N241).
+    /// Creates a failure like a coded unchecked exception, whose message includes the code (N241).
     pub fn unchecked(code: i32, message: &dyn std::fmt::Display) -> Self {
         Self::coded(code, format!("errCode: {code}, errMsg: {message} "))
     }
 
-    /// As a payload of type `kind`.
+    /// Encodes the failure as a payload of type `kind`.
     pub fn payload(&self, kind: &str) -> Payload {
         let Self { result_code, error_code, message } = self;
         let body =

@@ -1,4 +1,4 @@
-//! Bodies of requests that count as [held](crate::held).
+//! Request bodies that are charged to the node's budget for buffered requests.
 
 use crate::held::Share;
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::Status;
 
-/// A body that is counted.
+/// A request body that reserves each chunk as it arrives.
 #[derive(Debug)]
 pub(super) struct Metered {
     inner: RecvStream,
@@ -32,7 +32,7 @@ impl Body for Metered {
         let Some(data) = ready!(self.inner.poll_data(context)?) else { return Poll::Ready(None) };
         self.inner.flow_control().release_capacity(data.len())?;
         if !self.share.take(data.len()) {
-            let text = "this node holds as many bytes of requests as it may, try again later";
+            let text = "this node's request buffers are full, try again later";
             return Poll::Ready(Some(Err(Status::resource_exhausted(text).into())));
         }
         Poll::Ready(Some(Ok(Frame::data(data))))

@@ -1,8 +1,8 @@
-//! gRPC of 2.x and 3.x clients: one HTTP/2 transport is one connection is one client.
+//! gRPC front end for 2.x and 3.x clients. Each HTTP/2 connection is one client.
 //!
-//! Transports are accepted in `serve` and driven in `transport`, unary calls answered by what a [`Table`] says, the stream is read
-//! in `stream`, silent connections closed in `life`. What is sent over a stream is a [`Question`]; what else has to know of
-//! connections that come and go is a [`Module`].
+//! `serve` accepts connections, `transport` drives them, `stream` handles the bidirectional stream, and
+//! `liveness` closes idle ones. A [`Table`] dispatches unary calls. Pushes implement [`Question`], and a
+//! [`Module`] is notified of connects and disconnects.
 
 mod answer;
 mod compression;
@@ -49,20 +49,20 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// Settings of the front end.
+/// Settings of the gRPC front end.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// connections at a time; beyond that, the address with the most gives one up
+    /// Connections at a time; beyond that, the address with the most gives one up.
     pub connections: usize,
-    /// connections of one client address at a time
+    /// Maximum number of connections per client address.
     pub connections_per_client: usize,
-    /// largest message, bytes
+    /// Maximum size of a message.
     pub message: usize,
-    /// bytes of requests that may be held at a time
+    /// Maximum total size of buffered requests.
     pub held: usize,
     /// Time for open calls to finish after a stop.
     pub grace: Duration,
-    /// what this node can do that clients ask for. Source: Nacos `AbilityKey`
+    /// Abilities advertised to clients. Source: Nacos `AbilityKey`.
     pub abilities: &'static [&'static str],
 }
 
@@ -79,25 +79,25 @@ impl Default for Options {
     }
 }
 
-/// Something that has to know of connections that come and go.
+/// Observes connects and disconnects.
 pub trait Module: Send + Sync {
-    /// A client says who it is. Its requests are let through after this; false closes the connection.
+    /// Called on setup, before the client's requests are accepted. Returning `false` closes the connection.
     fn comes<'a>(&'a self, _connection: &'a Arc<Connection>, _setup: &'a Setup) -> BoxFuture<'a, bool> {
         Box::pin(ready(true))
     }
 
-    /// A connection has ended, perhaps because the node does. May be told twice.
+    /// Called after a connection has closed, possibly twice. `stopping` is set if the node is shutting down.
     fn goes<'a>(&'a self, connection: &'a Arc<Connection>, stopping: bool) -> BoxFuture<'a, ()>;
 }
 
-/// What requests are answered with, and who else wants to know of connections.
+/// The handlers, observers and authenticator of a server.
 struct Served {
     table: Table,
     modules: Vec<Arc<dyn Module>>,
     guard: Arc<dyn Guard>,
 }
 
-/// The front end. Shared by all connections.
+/// The gRPC front end, shared by all connections.
 pub struct Server {
     status: Arc<NodeStatus>,
     clock: Clock,
@@ -111,12 +111,12 @@ pub struct Server {
 
 impl std::fmt::Debug for Server {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("grpc::Server").finish_non_exhaustive()
+        f.debug_struct("GrpcServer").finish_non_exhaustive()
     }
 }
 
 impl Server {
-    /// Without requests and a listener yet, so that what answers them can be given this.
+    /// Creates a server without handlers or listeners, so that handlers can hold a reference to it.
     pub fn new(status: Arc<NodeStatus>, clock: Clock, options: Options, tls: CurrentTls) -> Arc<Self> {
         Arc::new(Self {
             status,
@@ -130,12 +130,12 @@ impl Server {
         })
     }
 
-    /// Says how requests are answered, and whom. Only the first call counts.
+    /// Installs the handlers, observers and authenticator. Only the first call has an effect.
     pub fn serving(&self, table: Table, modules: Vec<Arc<dyn Module>>, guard: Arc<dyn Guard>) {
         self.served.get_or_init(|| Served { table, modules, guard });
     }
 
-    /// Starts to accept on the port of clients, and on the one of members where there is one, and to look after connections.
+    /// Starts accepting on the client port and the optional member port, and starts the liveness sweep.
     pub fn start(self: &Arc<Self>, front: &Tasks, clients: TcpListener, members: Option<TcpListener>) {
         let listeners = [(Source::Sdk, Some(clients)), (Source::Cluster, members)];
         for (source, listener) in listeners {
@@ -147,7 +147,7 @@ impl Server {
         front.spawn("grpc-watch", |stop| server.look_after(stop));
     }
 
-    /// How connections and pushes went.
+    /// Returns a snapshot of the connection and push metrics.
     pub fn counters(&self) -> GrpcCounters {
         GrpcCounters {
             connections: self.connections.len() as u64,
@@ -156,22 +156,22 @@ impl Server {
         }
     }
 
-    /// How unary requests went, by type; types that nobody sent are left out.
+    /// Returns statistics by request type, omitting unused types.
     pub fn requests(&self) -> Vec<(&'static str, Requests)> {
         self.served.get().map(|served| served.table.answered()).unwrap_or_default()
     }
 
-    /// What counts pushes.
+    /// Returns the push counters.
     pub fn pushes(&self) -> &Counts {
         &self.counts
     }
 
-    /// The connection of this id.
+    /// Returns the connection with this id.
     pub fn connection(&self, id: &str) -> Option<Arc<Connection>> {
         self.connections.get(id)
     }
 
-    /// What a client said of itself: version and application.
+    /// Returns a client's version and application name.
     pub fn describe(&self, id: &str) -> Option<(ArcStr, ArcStr)> {
         let connection = self.connections.get(id)?;
         connection.setup().map(|setup| (setup.agent.clone(), setup.app.clone()))
@@ -181,7 +181,7 @@ impl Server {
         self.served.get().map(|served| &*served.modules).unwrap_or_default()
     }
 
-    /// Lets everybody know who has to.
+    /// Notifies all observers of a closed connection.
     async fn goes(&self, connection: &Arc<Connection>, stopping: bool) {
         for module in self.modules() {
             module.goes(connection, stopping).await;

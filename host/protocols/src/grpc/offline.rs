@@ -1,4 +1,4 @@
-//! The front end without transports, for fuzz targets and tests: messages go in and come out as bytes.
+//! The gRPC front end without sockets, for fuzz targets and tests. Messages are passed as bytes.
 
 use super::Server;
 use super::connection::{Connection, Source};
@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Waker;
 
-/// One connection of a node, without anything below it.
+/// A connection without a transport.
 pub struct Offline {
     server: Arc<Server>,
     connection: Arc<Connection>,
@@ -20,7 +20,7 @@ pub struct Offline {
 
 impl std::fmt::Debug for Offline {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Offline").finish_non_exhaustive()
+        f.debug_struct("OfflineConnection").finish_non_exhaustive()
     }
 }
 
@@ -31,42 +31,42 @@ impl Drop for Offline {
 }
 
 impl Offline {
-    /// A connection that comes from `remote`; none when a limit forbids it.
+    /// Opens a connection from `remote`. Returns `None` if a limit is reached.
     pub fn new(server: Arc<Server>, remote: SocketAddr) -> Option<Self> {
         let connection = Arc::new(Connection::new(server.clock.now(), remote, Source::Sdk));
         server.connections.add(&connection, &server.options).map(|ticket| Self { server, connection, ticket })
     }
 
-    /// Answers a unary request.
+    /// Handles a unary request and returns the response.
     ///
     /// # Errors
-    /// `message` is no payload. The transport refuses it then.
+    /// Fails if `message` is not a valid payload, which the transport would reject.
     pub async fn unary(&self, message: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = <Payload as Message>::decode(message)?;
         let answer = requests::answer(&self.server, &self.connection, &request).await;
-        // without the flag and the length
+        // Strip the message prefix.
         Ok(answer.pieces().flatten().skip(5).collect())
     }
 
-    /// Takes a message of the stream.
+    /// Handles a message from the client's stream.
     ///
     /// # Errors
-    /// As [`Offline::unary`].
+    /// See [`Offline::unary`].
     pub async fn stream(&self, message: &[u8]) -> Result<(), DecodeError> {
         let payload = <Payload as Message>::decode(message)?;
         self.server.take(&self.connection, &payload).await;
         Ok(())
     }
 
-    /// The next message that waits to be sent over the stream.
+    /// Returns the next pending message for the stream.
     pub fn sent(&self) -> Option<Vec<u8>> {
         let next = self.connection.next(|| self.server.clock.now(), Waker::noop())??;
         let (own, rest) = framed(&self.connection, next);
-        // without the flag and the length
+        // Strip the message prefix.
         Some([own.get(5..).unwrap_or_default(), &rest].concat())
     }
 
-    /// Whether the node has closed it.
+    /// Returns whether the node has closed the connection.
     pub fn is_closed(&self) -> bool {
         self.connection.close.is_cancelled()
     }
@@ -75,15 +75,15 @@ impl Offline {
 /// Decodes a payload and encodes it again.
 ///
 /// # Errors
-/// `message` is no payload.
+/// Fails if `message` is not a valid payload.
 pub fn reencoded(message: &[u8]) -> Result<Vec<u8>, DecodeError> {
     Ok(<Payload as Message>::decode(message)?.encode_to_vec())
 }
 
-/// Whether two messages are the same payload: headers may come in another order.
+/// Returns whether two messages hold the same payload, ignoring header order.
 ///
 /// # Errors
-/// One of them is no payload.
+/// Fails if either is not a valid payload.
 pub fn same(one: &[u8], other: &[u8]) -> Result<bool, DecodeError> {
     Ok(<Payload as Message>::decode(one)? == <Payload as Message>::decode(other)?)
 }

@@ -1,4 +1,5 @@
-//! What travels in a frame: a type name, headers, and JSON in the place of a protobuf message.
+//! The gRPC payload: a type name, headers and a JSON body.
+//!
 //! Source: Nacos `nacos_grpc_service.proto`.
 
 use bytes::Bytes;
@@ -10,10 +11,10 @@ use std::collections::HashMap;
 /// `Payload` of the protocol.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {
-    /// what the body is
+    /// The body's type and the headers.
     #[prost(message, optional, tag = "2")]
     pub metadata: Option<Metadata>,
-    /// the body
+    /// The body.
     #[prost(message, optional, tag = "3")]
     pub body: Option<Any>,
 }
@@ -21,13 +22,13 @@ pub struct Payload {
 /// `Metadata` of the protocol.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Metadata {
-    /// simple class name of the body, such as `InstanceRequest`
+    /// Simple class name of the body, such as `InstanceRequest`.
     #[prost(string, tag = "3")]
     pub r#type: String,
-    /// request headers: tokens, application name
+    /// Request headers, such as tokens and the application name.
     #[prost(map = "string, string", tag = "7")]
     pub headers: HashMap<String, String>,
-    /// the client's idea of its address
+    /// The address that the client reports for itself.
     #[prost(string, tag = "8")]
     pub client_ip: String,
 }
@@ -35,7 +36,7 @@ pub struct Metadata {
 /// `google.protobuf.Any`, with JSON inside and no type URL.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Any {
-    /// empty
+    /// Always empty.
     #[prost(string, tag = "1")]
     pub type_url: String,
     /// UTF-8 JSON
@@ -44,20 +45,20 @@ pub struct Any {
 }
 
 impl Payload {
-    /// A payload of the server: a type and a body, nothing else.
+    /// Creates a server payload, which has only a type and a body.
     pub fn new(kind: &str, body: impl Into<Bytes>) -> Self {
         let metadata = Metadata { r#type: kind.to_owned(), ..Metadata::default() };
         let body = Any { type_url: String::new(), value: body.into() };
         Self { metadata: Some(metadata), body: Some(body) }
     }
 
-    /// A payload whose body is `body` as JSON.
+    /// Creates a payload with `body` serialized as JSON.
     pub fn json<T: Serialize>(kind: &str, body: &T) -> Self {
-        // Bodies are our own structs of text, numbers and lists, which always encode.
+        // Bodies are our own structs of strings, numbers and lists, so serialization cannot fail.
         Self::new(kind, serde_json::to_vec(body).unwrap_or_default())
     }
 
-    /// As it is sent, with its length before it. For payloads of the server.
+    /// Encodes a server payload with its message prefix.
     pub(super) fn framed(&self) -> Bytes {
         let value = self.body.as_ref().map_or(&[][..], |body| &body.value);
         let mut message = start(self.kind(), value.len(), value.len());
@@ -65,27 +66,27 @@ impl Payload {
         message.into()
     }
 
-    /// The type name; blank when there is none.
+    /// Returns the type name, or an empty string.
     pub fn kind(&self) -> &str {
         self.metadata.as_ref().map_or("", |metadata| &metadata.r#type)
     }
 
-    /// A header, in whichever case.
+    /// Returns a header, ignoring the case of its name.
     pub fn header(&self, name: &str) -> Option<&str> {
         let headers = &self.metadata.as_ref()?.headers;
         headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    /// The body as `T`.
+    /// Deserializes the body.
     ///
     /// # Errors
-    /// The decoder's own. An array is none of ours: it would be read as the fields in their order.
+    /// Fails on invalid JSON, and on an array, which serde would read as positional fields.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         let json = self.body.as_ref().map_or(&b"{}"[..], |body| &body.value);
         if json.trim_ascii_start().first() == Some(&b'[') {
             return Err(serde::de::Error::custom("invalid type: sequence, expected an object"));
         }
-        // Checked once as a whole, which is quicker than string by string.
+        // Validating UTF-8 once is faster than per string.
         match std::str::from_utf8(json) {
             Ok(text) => serde_json::from_str(text),
             Err(_) => {
@@ -95,8 +96,8 @@ impl Payload {
     }
 }
 
-/// A message with the number `id` and what all of them have, and `rest`, which is an object with fields. Bodies of the server
-/// always carry `headers`, `requestId` and `module` (N228).
+/// Encodes a server request from the fields of the object `rest`, adding the mandatory `headers`, `requestId`
+/// and `module` (N228).
 pub fn asked(kind: &str, module: &str, id: u64, rest: &impl Serialize) -> Bytes {
     let json = serde_json::to_string(rest).unwrap_or_default();
     let fields = json.strip_prefix('{').and_then(|json| json.strip_suffix('}')).unwrap_or_default();
@@ -109,21 +110,22 @@ pub fn asked(kind: &str, module: &str, id: u64, rest: &impl Serialize) -> Bytes 
     message.into()
 }
 
-/// Everything of a framed payload that goes before its body of `length` bytes, with room for `more` bytes.
+/// Encodes everything that precedes a body of `length` bytes in a framed payload, and reserves
+/// `extra_capacity` further bytes.
 pub fn start(kind: &str, length: usize, more: usize) -> Vec<u8> {
     let field = |length: usize| 1 + encoded_len_varint(length as u64) + length;
     let (metadata, body) = (field(kind.len()), field(length));
     let whole = field(metadata) + field(body);
     let mut out = Vec::with_capacity(5 + whole - length + more);
     out.push(0);
-    // A longer one cannot be said; lists of services that fit into memory are not that long.
+    // The prefix cannot express more, and no list that fits into memory is that long.
     out.extend_from_slice(&u32::try_from(whole).unwrap_or(u32::MAX).to_be_bytes());
     let mut tag = |tag: u8, length: usize, content: &str| {
         out.push(tag);
         encode_varint(length as u64, &mut out);
         out.extend_from_slice(content.as_bytes());
     };
-    // the fields above: metadata (2) of type (3), body (3) of value (2)
+    // Protobuf fields: metadata (2) containing type (3), and body (3) containing value (2).
     tag(0x12, metadata, "");
     tag(0x1a, kind.len(), kind);
     tag(0x1a, body, "");

@@ -1,14 +1,14 @@
-//! What a handler refuses with, and in which form.
+//! Errors of gRPC handlers.
 
 use super::messages::{Failure, codes};
 use crate::access::Denied;
 use muster_core::validate;
 
-/// How a handler can fail: as its own response type, or as `ErrorResponse`.
+/// A handler's failure, and the response type that carries it.
 pub enum Refusal {
-    /// the request's own response type
+    /// Sent as the request's own response type.
     Own(Failure),
-    /// `ErrorResponse`
+    /// Sent as `ErrorResponse`.
     Error(Failure),
 }
 

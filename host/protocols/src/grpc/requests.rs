@@ -1,4 +1,5 @@
-//! Unary requests: the exact order of checks, then the handler of the type. Source: Nacos `GrpcRequestAcceptor`.
+//! Dispatch of unary requests, with checks in the same order as in Nacos. Source: Nacos
+//! `GrpcRequestAcceptor`.
 
 use super::Server;
 use super::answer::Answer;
@@ -24,11 +25,11 @@ const CLUSTER_ONLY: [&str; 5] = [
     "ServerReloadRequest",
     "ConfigChangeClusterSyncRequest",
 ];
-/// Whether the node is ready; answered before a client says who it is.
+/// Readiness check, which is served before setup.
 const CHECK: &str = "ServerCheckRequest";
-/// Whether anybody is there.
+/// Liveness check.
 const HEALTH: &str = "HealthCheckRequest";
-/// How long a request waits for a setup that is on its way. Source: SDKs wait 100 ms after a setup.
+/// Maximum time that a request waits for an in-flight setup. Source: SDKs wait 100 ms after a setup.
 const SETUP_PATIENCE: Duration = Duration::from_millis(500);
 
 #[derive(Serialize)]
@@ -39,7 +40,7 @@ struct ServerCheck<'a> {
 }
 
 impl Table {
-    /// A table in which clients can ask whether anybody is there.
+    /// Creates a table with only the health check handler.
     pub fn new() -> Self {
         let mut table = Self::default();
         let mut requests = table.of(&Arc::new(()), muster_core::access::Thing::Node);
@@ -52,11 +53,10 @@ impl Table {
     }
 }
 
-/// A body of which nothing is read.
 #[derive(serde::Deserialize)]
 struct Named {}
 
-/// Answers one unary call that came over `connection`, and counts how that went.
+/// Handles a unary call and records its outcome.
 pub(super) async fn answer(server: &Server, connection: &Arc<Connection>, request: &Payload) -> Answer {
     let began = Instant::now();
     let Some(served) = server.served.get() else {
@@ -81,7 +81,7 @@ pub(super) async fn answer(server: &Server, connection: &Arc<Connection>, reques
     answer
 }
 
-/// Nobody answered in time.
+/// Records a request that timed out.
 pub(super) fn late(server: &Server, after: Duration) {
     if let Some(served) = server.served.get() {
         served.table.others.add(Ended::Failed as usize, after);
@@ -96,7 +96,7 @@ async fn checked_and_handled(
 ) -> Outcome {
     let kind = request.kind();
     if row.is_some() && connection.setup().is_none() && connection.has_stream() {
-        // The setup was sent before this, on the stream; it only has not been read yet.
+        // The setup was sent earlier on the stream, but has not been read yet.
         let _ = tokio::time::timeout(SETUP_PATIENCE, connection.set_up()).await;
     }
     let registered = connection.setup().is_some();
@@ -126,14 +126,15 @@ async fn checked_and_handled(
 /// The refusal of a request that needs durable data; none while they are loaded.
 ///
 /// After most errors SDKs stay with a member that passes their health check; after [`codes::UNREGISTERED`] they connect to the
-/// next one. A naming client is not sent away, because its ephemeral instances live as long as its connection.
+/// next one. A naming client is not redirected, because its ephemeral instances live as long as its connection.
 fn not_loaded(server: &Server, connection: &Connection) -> Option<Refusal> {
     let why = server.status.not_loaded()?;
     let code = if connection.is_config_client() { codes::UNREGISTERED } else { codes::FAIL };
     Some(Refusal::Error(Failure::fixed(code, why)))
 }
 
-/// Who asks: each request says it anew. Source: Nacos `GrpcIdentityContextBuilder`.
+/// Authenticates and authorizes a request. Each request carries its own credentials. Source: Nacos
+/// `GrpcIdentityContextBuilder`.
 async fn who(
     guard: &Arc<dyn Guard>,
     right: Right,
@@ -156,7 +157,7 @@ fn starting() -> Failure {
     Failure::fixed(codes::STARTING, "Server is starting,please try later.")
 }
 
-/// The checks before a handler, in their order. Where they pass, there is a handler, or it is a check of the node.
+/// Runs the checks that precede a handler. If they pass, the request has a handler or is a server check.
 fn refused(
     status: Status,
     source: Source,

@@ -1,4 +1,4 @@
-//! Accepting transports, with TLS or without.
+//! Accepts gRPC connections, with or without TLS.
 
 use super::Server;
 use super::connection::{Connection, Source};
@@ -15,9 +15,8 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-/// Time for a client to agree on TLS.
 const HANDSHAKE: Duration = Duration::from_secs(10);
-/// Pause after an accept that failed, such as for want of file descriptors, and after a step that was not taken.
+/// Delay after a failed accept, typically for lack of file descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Time for an SDK that was asked to reconnect to register again. Source: Nacos redoes registrations every 3 s.
 const RECONNECT_GRACE: Duration = Duration::from_secs(15);
@@ -38,7 +37,7 @@ impl Server {
             match accepted {
                 Ok((stream, remote)) => self.begin(stream, remote, source, &tasks),
                 Err(error) => {
-                    tracing::warn!(%error, "a gRPC connection could not be accepted");
+                    tracing::warn!(%error, "failed to accept a gRPC connection");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -49,7 +48,7 @@ impl Server {
         let connection = Arc::new(Connection::new(self.clock.now(), remote, source));
         let Some(ticket) = self.connections.add(&connection, &self.options) else {
             one_more(&self.counts.refused);
-            tracing::warn!(%remote, "too many gRPC connections: one was closed");
+            tracing::warn!(%remote, "too many gRPC connections; rejecting a new one");
             return;
         };
         let server = self.clone();
@@ -73,9 +72,10 @@ impl Server {
         stop: &CancellationToken,
     ) {
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "no TCP_NODELAY");
+            tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
-        // Each way is boxed: a future has room for the largest one that it might take, for as long as the connection lives.
+        // Box each branch: otherwise the future would be as large as the largest one for the connection's
+        // lifetime.
         let opened = match self.tls.get() {
             None => Ok(Ok(Opened::Plain(stream))),
             Some(tls) => {
@@ -93,15 +93,15 @@ impl Server {
             }
             Err(error) => {
                 one_more(&self.counts.handshakes_failed);
-                return tracing::debug!(connection = &*connection.id, %error, "no TLS");
+                return tracing::debug!(connection = &*connection.id, %error, "TLS handshake failed");
             }
         };
         if let Err(error) = serving.await {
-            tracing::debug!(connection = &*connection.id, %error, "transport broken");
+            tracing::debug!(connection = &*connection.id, %error, "connection failed");
         }
     }
 
-    /// A transport has ended: its client goes at once.
+    /// Cleans up a closed connection and removes its client immediately.
     async fn end(&self, connection: &Arc<Connection>, ticket: Ticket, stop: &CancellationToken) {
         connection.close.cancel();
         connection.shut();

@@ -1,4 +1,4 @@
-//! The bidirectional stream of a connection: the setup, answers to pushes, and what the server sends.
+//! The bidirectional stream of a connection: setup, pushes and acknowledgements.
 
 use super::Server;
 use super::connection::{Connection, MOST_LABELS, Message, Outgoing, Setup, Source, word};
@@ -20,10 +20,11 @@ use tokio::sync::oneshot;
 /// The first message of a client.
 const SETUP: &str = "ConnectionSetupRequest";
 
-/// What the server sends over one connection.
+/// The sending half of the stream.
 pub(super) struct Down {
     stream: SendStream<Bytes>,
-    /// the one message that waits for room; all others wait in the connection, where newer ones replace them
+    /// The one message waiting for flow-control capacity. All others stay in the outbox, where newer ones can
+    /// replace them.
     next: Option<(Bytes, Bytes)>,
 }
 
@@ -32,7 +33,7 @@ impl Down {
         Self { stream, next: None }
     }
 
-    /// Hands over what waits, as far as the client has room. Ready when the stream is over.
+    /// Sends pending messages as flow control allows. Returns `Ready` when the stream has ended.
     pub(super) fn poll_send(
         &mut self,
         connection: &Connection,
@@ -62,7 +63,7 @@ impl Down {
 }
 
 impl Server {
-    /// Reads what the client sends, until its stream ends.
+    /// Reads the client's messages until its stream ends.
     pub(super) async fn read(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
@@ -73,20 +74,20 @@ impl Server {
         loop {
             match up.next().await {
                 Ok(Some(payload)) => {
-                    // Boxed: an idle connection keeps no room for it.
+                    // Boxed to keep the future of an idle connection small.
                     Box::pin(self.carry_through(connection, tasks, payload)).await;
                     share.give_back();
                 }
                 Ok(None) => return,
                 Err(status) => {
-                    tracing::debug!(connection = &*connection.id, %status, "the stream broke");
+                    tracing::debug!(connection = &*connection.id, %status, "stream failed");
                     return;
                 }
             }
         }
     }
 
-    /// A setup is taken in a task of its own, which goes on when the transport ends meanwhile.
+    /// Handles a message. A setup runs in its own task, so that it completes even if the connection closes.
     async fn carry_through(self: &Arc<Self>, connection: &Arc<Connection>, tasks: &Tasks, payload: Payload) {
         if payload.kind() != SETUP {
             return self.take(connection, &payload).await;
@@ -98,7 +99,7 @@ impl Server {
             drop(done);
             Ok(())
         });
-        // Nothing is sent: its end is the word.
+        // Completion is signalled by dropping the sender.
         let _ = ended.await;
     }
 
@@ -110,11 +111,11 @@ impl Server {
             match payload.decode::<Ack>() {
                 Ok(ack) => self.answered(connection, &ack).await,
                 Err(error) => {
-                    tracing::debug!(connection = &*connection.id, kind, %error, "undecodable answer")
+                    tracing::debug!(connection = &*connection.id, kind, %error, "failed to decode an acknowledgement")
                 }
             }
         } else {
-            tracing::trace!(connection = &*connection.id, kind, "ignored on the stream");
+            tracing::trace!(connection = &*connection.id, kind, "ignoring an unexpected stream message");
         }
     }
 
@@ -122,16 +123,16 @@ impl Server {
         let setup: ConnectionSetup = match payload.decode() {
             Ok(setup) => setup,
             Err(error) => {
-                tracing::debug!(connection = &*connection.id, %error, "undecodable setup");
+                tracing::debug!(connection = &*connection.id, %error, "failed to decode a setup request");
                 return;
             }
         };
         if connection.setup().is_some() {
             return;
         }
-        // Members have to prove who they are, for which there is nothing yet: none is let in.
+        // Members cannot authenticate on this port yet, so all are rejected.
         if self.status.computed() != NodeState::Up || connection.source == Source::Cluster {
-            tracing::debug!(connection = &*connection.id, source = connection.source.word(), "setup refused");
+            tracing::debug!(connection = &*connection.id, source = connection.source.word(), "setup rejected");
             connection.close.cancel();
             return;
         }
@@ -145,7 +146,7 @@ impl Server {
             module: word(label("module")),
             labels: others.map(|(name, value)| (word(name), word(value))).collect(),
         };
-        // Whoever has to know of it does before the first request is let through.
+        // Notify observers before the first request is accepted.
         for module in self.modules() {
             if !module.comes(connection, &said).await {
                 connection.close.cancel();
@@ -156,7 +157,8 @@ impl Server {
         connection.seen(now);
         connection.register(said);
         if connection.is_over() {
-            // It ended meanwhile, perhaps before anybody knew that there is something to forget.
+            // The connection closed meanwhile, possibly before the observers registered it, so clean up
+            // again.
             return self.goes(connection, false).await;
         }
         if setup.ability_table.is_some() {
@@ -175,12 +177,12 @@ impl Server {
         if ack.is_success() {
             sent.question.taken(connection, now.since(sent.since));
         } else {
-            // It is made again, to this client only.
+            // Retry for this client only.
             sent.question.not_taken(connection).await;
         }
     }
 
-    /// In the order in which they were declared.
+    /// Returns the ability table as JSON, in declaration order.
     fn abilities(&self) -> String {
         let table: Vec<String> =
             self.options.abilities.iter().map(|name| format!(r#""{name}":true"#)).collect();
@@ -188,7 +190,7 @@ impl Server {
     }
 }
 
-/// What goes over the wire, in two pieces.
+/// Encodes a message in two parts.
 pub(super) fn framed(connection: &Connection, outgoing: Outgoing) -> (Bytes, Bytes) {
     match outgoing {
         Outgoing::Plain(payload) => (payload.framed(), Bytes::new()),
@@ -196,5 +198,5 @@ pub(super) fn framed(connection: &Connection, outgoing: Outgoing) -> (Bytes, Byt
     }
 }
 
-/// How long the server waits for an answer to what it sent, in milliseconds. Source: Nacos `PushConfig`.
+/// Maximum time to wait for an acknowledgement. Source: Nacos `PushConfig`.
 pub(super) const ANSWER_PATIENCE: Millis = Millis::from_secs(5);

@@ -1,5 +1,5 @@
-//! Which handler answers which request: one table, with a line for each type that says what is decoded, which right it needs,
-//! what answers, and the type of the answer.
+//! The gRPC dispatch table. Each request type has a body type, a required permission, a handler and a
+//! response type.
 
 use super::answer::Answer;
 use super::connection::Connection;
@@ -20,32 +20,32 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a handler answers.
+/// Result of a handler.
 pub type Outcome = Result<Answer, Refusal>;
-/// What an asynchronous handler answers.
+/// Future returned by a handler.
 pub type Answering<'a> = BoxFuture<'a, Outcome>;
 
-/// A request as a handler sees it, beside its decoded body.
+/// The context that a handler receives with the decoded body.
 pub struct Ask<'a, S> {
-    /// what these requests work on
+    /// The handler's state.
     pub app: &'a S,
-    /// who asks
+    /// The caller's connection.
     pub connection: &'a Arc<Connection>,
-    /// the request as it came
+    /// The raw request.
     pub request: &'a Payload,
-    /// the type of its answer
+    /// Type name of the response.
     pub answer: &'static str,
-    /// who asks, as far as that was to be known
+    /// The caller, who may be anonymous.
     pub who: Who,
-    /// what the request needs a right for
+    /// The permission that the request requires.
     pub right: Right,
 }
 
 impl<S> Ask<'_, S> {
-    /// Makes sure that whoever asks may do there what the request does.
+    /// Checks that the caller may perform the request's action on `resource`.
     ///
     /// # Errors
-    /// `errorCode` 403 where he may not.
+    /// Returns `errorCode` 403 otherwise.
     pub fn allow<'p>(&self, place: impl Into<Place<'p>>) -> Result<(), Refusal> {
         let action = match self.right {
             Right::To(action, _) => action,
@@ -58,28 +58,29 @@ impl<S> Ask<'_, S> {
         if self.who.may(action, &place) { Ok(()) } else { Err(Denied::Forbidden.into()) }
     }
 
-    /// Success, with whatever else it says.
+    /// Builds a successful response with the fields of `rest`.
     pub fn reply(&self, rest: impl Serialize) -> Answer {
         Payload::json(self.answer, &Reply::of(rest)).into()
     }
 
-    /// The same with `value`, which is JSON and is not copied, in the place of the empty text of `field`.
+    /// Builds a successful response with the JSON `value` spliced into the empty string `field`, without
+    /// copying it.
     ///
     /// # Errors
-    /// `errorCode` 500 where `rest` has no such field.
+    /// Returns `errorCode` 500 if `rest` has no such field.
     pub fn reply_around(&self, rest: impl Serialize, field: &str, value: Bytes) -> Outcome {
         let failed = |error| Refusal::Own(Failure::fixed(codes::FAIL, incident(&error)));
         let [head, value, tail] = around(&Reply::of(rest), field, value).map_err(failed)?;
         Ok(self.encoded(&head, value, tail))
     }
 
-    /// A body that is encoded already, around a part that is not copied where it is long.
+    /// Builds a response from pre-encoded parts. A large `shared` part is not copied.
     pub fn encoded(&self, head: &[u8], shared: Bytes, tail: Bytes) -> Answer {
         Answer::of_pieces(self.answer, head, shared, tail)
     }
 }
 
-/// `answers!(handler)` makes of an asynchronous function that takes an [`Ask`] and the decoded body what a table takes.
+/// Adapts an async function that takes a context and the decoded body to a table handler.
 #[macro_export]
 macro_rules! answers {
     ($handler:path) => {
@@ -121,17 +122,15 @@ impl<S: Send + Sync, T: DeserializeOwned + Send + 'static> Answers for Bound<S, 
     }
 }
 
-/// One line of the table.
+/// An entry of the table.
 pub(super) struct Row {
-    /// the type of the request
+    /// Type name of the request.
     name: &'static str,
-    /// the type of its answer
     pub(super) answer: &'static str,
-    /// what whoever asks has to be allowed
     pub(super) right: Right,
-    /// whether it is refused until the durable data are loaded; see [`Table::serve_without_data`]
+    /// Whether it is rejected until the durable data are loaded; see [`Table::serve_without_data`].
     pub(super) needs_data: bool,
-    /// how often one address may ask it
+    /// Per-address rate limits.
     pub(super) paces: Box<[Arc<Pace>]>,
     handler: Box<dyn Answers>,
     tally: Tally<{ OUTCOMES.len() }>,
@@ -147,13 +146,13 @@ impl Row {
     }
 }
 
-/// How a request ended, by [`OUTCOMES`].
+/// Outcome of a request, as an index into [`OUTCOMES`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
     Answered,
-    /// the client asked for what it cannot have
+    /// A client error.
     Refused,
-    /// this node could not
+    /// A server error.
     Failed,
 }
 
@@ -166,30 +165,30 @@ impl Ended {
     }
 }
 
-/// See the module.
+/// Maps request types to handlers.
 #[derive(Default)]
 pub struct Table {
     rows: Vec<Row>,
-    /// whether the node is ready: anybody may ask
+    /// Statistics of server checks, which need no authentication.
     pub(super) checks: Tally<{ OUTCOMES.len() }>,
-    /// types that nobody handles
+    /// Statistics of types without a handler.
     pub(super) others: Tally<{ OUTCOMES.len() }>,
 }
 
 impl Table {
-    /// Requests that work on `state` and need a right to `thing`.
+    /// Returns a builder for handlers that use `state` and require a permission on `resource_kind`.
     pub fn of<S>(&mut self, state: &Arc<S>, thing: Thing) -> Rows<'_, S> {
         Rows { table: self, state: state.clone(), thing }
     }
 
-    /// Exempts these types of request from the refusal of all requests while the durable data are not loaded.
+    /// Serves these request types even while the durable data are not loaded.
     pub fn serve_without_data(&mut self, names: &[&str]) {
         for row in &mut self.rows {
             row.needs_data = !names.contains(&row.name);
         }
     }
 
-    /// The same table, whose requests are answered no more often than that.
+    /// Applies rate limits to all request types except public ones.
     pub fn paced(mut self, paces: &Paces) -> Self {
         for row in self.rows.iter_mut().filter(|row| row.right != Right::Open) {
             row.paces = paces.of(&[row.name]);
@@ -201,7 +200,7 @@ impl Table {
         self.rows.iter().find(|row| row.name == name)
     }
 
-    /// Every type of request, with the right that it needs.
+    /// Returns every request type with its required permission.
     pub fn declared(&self) -> impl Iterator<Item = (&'static str, Right)> {
         self.rows.iter().map(|row| (row.name, row.right))
     }
@@ -213,7 +212,7 @@ impl Table {
     }
 }
 
-/// Where a family of requests is declared: each says which right it needs by the function that adds it.
+/// Registers handlers. The method used determines the required permission.
 pub struct Rows<'t, S> {
     table: &'t mut Table,
     state: Arc<S>,
@@ -221,7 +220,7 @@ pub struct Rows<'t, S> {
 }
 
 impl<S: Send + Sync + 'static> Rows<'_, S> {
-    /// A request that changes nothing, the type of its answer, and what answers it: see [`answers!`](crate::answers).
+    /// Adds a handler that requires read permission. See [`answers!`](crate::answers).
     pub fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,
@@ -231,7 +230,7 @@ impl<S: Send + Sync + 'static> Rows<'_, S> {
         self.add(Right::To(Action::Read, self.thing), name, answer, handler);
     }
 
-    /// One that changes something.
+    /// Adds a handler that requires write permission.
     pub fn write<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,
@@ -241,7 +240,7 @@ impl<S: Send + Sync + 'static> Rows<'_, S> {
         self.add(Right::To(Action::Write, self.thing), name, answer, handler);
     }
 
-    /// One that anybody may ask.
+    /// Adds a handler that requires no authentication.
     pub fn open<T: DeserializeOwned + Send + 'static>(
         &mut self,
         name: &'static str,

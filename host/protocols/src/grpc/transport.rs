@@ -1,7 +1,7 @@
-//! HTTP/2 of one connection, and its two methods.
+//! Drives the HTTP/2 connection and its two gRPC methods.
 //!
-//! One task reads, answers and writes. hyper would give each call a task of its own and the stream another one, which have to wake
-//! that of the socket: most calls are answered in less time than that takes.
+//! One task reads, handles and writes. hyper would spawn a task per call and one for the stream, each of
+//! which must wake the socket's task. That takes longer than most calls.
 
 use super::connection::Connection;
 use super::corked::Corked;
@@ -33,15 +33,14 @@ use tonic::Status;
 const UNARY: &str = "/Request/request";
 /// Method of the stream. Source: Nacos `nacos_grpc_service.proto`.
 const STREAM: &str = "/BiRequestStream/requestBiStream";
-/// Streams of one transport at a time. A client has one long one and a few calls.
+/// Maximum number of concurrent streams. A client has one long-lived stream and a few calls.
 const STREAMS: u32 = 256;
-/// Bytes that a client may send before any of them were read.
+/// Initial flow-control window.
 const WINDOW: u32 = 1 << 20;
-/// Bytes of the headers of a request.
 const HEADERS: u32 = 16 << 10;
-/// Time for a unary request from its first byte to its answer.
+/// Maximum time from the first byte of a unary request to its response.
 const REQUEST: Duration = Duration::from_secs(60);
-/// Bytes of one stream that wait to be written, beyond the message that is being written.
+/// Send buffer per stream, in addition to the message being written.
 const SEND_BUFFER: usize = 64 << 10;
 /// Time that a stopping node gives a client without open calls to read the last responses and acknowledge `GOAWAY`.
 const LINGER: Duration = Duration::from_secs(1);
@@ -54,12 +53,12 @@ enum Finished {
     Stream,
 }
 
-/// What is under way on one connection.
+/// The in-flight work of one connection.
 pub(super) struct Transport<'a> {
     server: &'a Arc<Server>,
     connection: &'a Arc<Connection>,
     tasks: &'a Tasks,
-    /// those that wait for something, and the reader of the stream; no more than [`STREAMS`], since each ends with its stream
+    /// Pending calls and the stream reader. Bounded by [`STREAMS`], since each ends with its stream.
     calls: FuturesUnordered<BoxFuture<'a, Finished>>,
     /// Number of unary calls among `calls`.
     unary_calls: usize,
@@ -81,7 +80,7 @@ impl<'a> Transport<'a> {
         stop: &CancellationToken,
     ) -> Result<(), TaskError> {
         let socket = Corked::new(socket);
-        // Boxed: a future keeps room for all that it ever held.
+        // Boxed, so that the handshake does not enlarge this future permanently.
         let mut handshake = Box::new(builder().handshake(&socket));
         let handshake = socket.drive(move |context| handshake.poll_unpin(context));
         let Some(http2) = stop.run_until_cancelled(handshake).await else { return Ok(()) };
@@ -127,9 +126,9 @@ impl<'a> Transport<'a> {
         http2: &mut Http2<I>,
         context: &mut Context<'_>,
     ) -> Poll<Result<(), TaskError>> {
-        // The library wakes whoever polled it last when it is given something to send. That would be this task, for a turn in
-        // which nothing is left to do: so it is told whom to wake only after the answers that are ready now.
-        // A push does not wait for that: its idle turn comes when all other subscribers have theirs.
+        // h2 wakes its last poller whenever it is given data to send, which would cause a useless poll of
+        // this task. So the real waker is registered only after the ready responses are queued. Pushes skip
+        // this: their useless poll comes after all other subscribers have been served.
         let mut accepted = if self.connection.has_news() {
             Poll::Pending
         } else {
@@ -168,7 +167,7 @@ impl<'a> Transport<'a> {
         };
         let refusal = match request.uri().path() {
             UNARY => {
-                // A panic is in the log, and resets the stream of this call alone.
+                // A panic is logged and resets only this call's stream.
                 let call = AssertUnwindSafe(call(self.server, self.connection, up(request), respond));
                 let mut call = call.catch_unwind().map(|_| Finished::Unary).boxed();
                 if call.poll_unpin(context).is_pending() {
@@ -181,8 +180,8 @@ impl<'a> Transport<'a> {
                 self.down = framing::begin(&mut respond).ok().map(Down::new);
                 return self.read(up(request), share);
             }
-            STREAM => Status::already_exists("this connection has its stream already"),
-            _ => Status::unimplemented("there are /Request/request and /BiRequestStream/requestBiStream"),
+            STREAM => Status::already_exists("this connection already has a stream"),
+            _ => Status::unimplemented("unknown method: expected /Request/request or /BiRequestStream/requestBiStream"),
         };
         framing::reply(&mut respond, Err(refusal));
     }
@@ -203,7 +202,7 @@ fn builder() -> Builder {
     builder
 }
 
-/// Answers a unary call, unless its client gives it up. What `up` has read counts as held until then.
+/// Handles a unary call unless the client cancels it. The request counts as buffered until then.
 async fn call(
     server: &Server,
     connection: &Arc<Connection>,
@@ -214,10 +213,10 @@ async fn call(
         biased;
         answer = async { Ok(requests::answer(server, connection, &up.only().await?).await) } => answer,
         _ = poll_fn(|context| respond.poll_reset(context)) => return,
-        // in a block, so that only a call that waits looks at the clock
+        // In an async block, so that only a pending call reads the clock.
         () = async { tokio::time::sleep(REQUEST).await } => {
             requests::late(server, REQUEST);
-            Err(Status::deadline_exceeded("not answered in time"))
+            Err(Status::deadline_exceeded("request timed out"))
         }
     };
     framing::reply(&mut respond, answer);

@@ -1,4 +1,4 @@
-//! Receiving the bodies of requests: each has a limit, and so have all long ones together.
+//! Reads request bodies, with a size limit for each and a total limit for large ones.
 
 use super::codes;
 use super::error::ApiError;
@@ -12,19 +12,20 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// Bodies of the greatest length that may be held together.
+/// The total limit, as a number of maximum-size bodies.
 const AT_ONCE: usize = 8;
-/// Bytes of each body that do not count: beats and registrations are taken whatever others send.
+/// Bytes of each body that are exempt from the total limit, so that heartbeats and registrations are always
+/// accepted.
 const FREE: usize = 64 << 10;
 
-/// What a front end holds of them.
+/// Reads the request bodies of a front end within its limits.
 #[derive(Debug)]
 pub struct Bodies {
     limits: Limits,
     held: Arc<Held>,
 }
 
-/// A body that counts for as long as anybody has a part of it.
+/// A body that stays reserved while any slice of it is alive.
 struct Counted {
     body: Vec<u8>,
     _share: Share,
@@ -37,12 +38,13 @@ impl AsRef<[u8]> for Counted {
 }
 
 impl Bodies {
-    /// None yet.
+    /// Creates a reader with nothing buffered.
     pub fn within(limits: Limits) -> Self {
         Self { limits, held: Arc::new(Held::up_to(limits.body.saturating_mul(AT_ONCE))) }
     }
 
-    /// The body, whole. What is only announced does not count: that would cost nothing, and keep others out.
+    /// Reads a whole body. Only received bytes are reserved: otherwise a client could block others just by
+    /// announcing a length.
     pub(super) async fn read<B>(&self, head: &Parts, body: B) -> Result<Bytes, ApiError>
     where
         B: http_body::Body<Data = Bytes> + Unpin,
@@ -60,7 +62,7 @@ impl Bodies {
         }
         timeout(self.limits.request, self.collect(Limited::new(body, self.limits.body))).await.unwrap_or_else(
             |_| {
-                let text = "the body did not arrive in time";
+                let text = "timed out reading the request body";
                 Err(ApiError::coded(StatusCode::REQUEST_TIMEOUT, codes::SERVER_ERROR, text))
             },
         )
@@ -76,7 +78,7 @@ impl Bodies {
             let data = match body.frame().await {
                 Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
                 Some(Err(error)) if error.is::<LengthLimitError>() => return Err(self.too_large()),
-                Some(Err(_)) => return Err(ApiError::illegal("the body could not be read")),
+                Some(Err(_)) => return Err(ApiError::illegal("failed to read the request body")),
                 None => break,
             };
             let counts = (whole.len() + data.len()).saturating_sub(FREE).min(data.len());
@@ -98,7 +100,7 @@ impl Bodies {
 }
 
 fn no_room() -> ApiError {
-    ApiError::unavailable(&"this node holds as many bytes of requests as it may, try again later")
+    ApiError::unavailable(&"this node's request buffers are full, try again later")
 }
 
 #[cfg(test)]
@@ -108,7 +110,7 @@ mod tests {
     use http_body_util::StreamBody;
     use std::convert::Infallible;
 
-    /// A body of so many bytes in small pieces, whose length is not announced.
+    /// Reads a body of `bytes` bytes in small chunks, without a `Content-Length`.
     async fn read(bodies: &Bodies, bytes: usize) -> Result<Bytes, StatusCode> {
         let all = vec![7; bytes];
         let pieces = all.chunks(1_000).map(|piece| Ok::<_, Infallible>(Frame::data(piece.to_vec().into())));

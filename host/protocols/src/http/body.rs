@@ -1,4 +1,4 @@
-//! Which part of a body are parameters, by its `Content-Type`: the fields of a form, in either of its two encodings.
+//! Extracts form fields from URL-encoded and multipart bodies, by `Content-Type`.
 
 use super::error::ApiError;
 use super::header::header_text;
@@ -12,16 +12,16 @@ use muster_base::text::unmarked;
 use std::borrow::Cow;
 use std::convert::Infallible;
 
-/// A `Content-Type`, taken apart.
+/// A parsed `Content-Type`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ContentType<'h> {
-    /// `type/subtype` as it was written; blank when nothing was said
+    /// `type/subtype` as sent; empty if absent.
     kind: &'h str,
     parameters: &'h str,
 }
 
 impl<'h> ContentType<'h> {
-    /// What the headers say; a value that is no text says nothing.
+    /// Parses the header. A value that is not UTF-8 counts as absent.
     pub(crate) fn of(headers: &'h HeaderMap) -> Self {
         let value = header_text(headers, CONTENT_TYPE).unwrap_or_default();
         let (kind, parameters) = value.split_once(';').unwrap_or((value, ""));
@@ -34,17 +34,17 @@ impl<'h> ContentType<'h> {
         Some(value.trim().trim_matches('"'))
     }
 
-    /// The charset that was named for the body.
+    /// Returns the declared charset.
     pub(crate) fn charset(self) -> Option<&'h str> {
         self.parameter("charset")
     }
 
-    /// The type, when it is one whose body is not looked at for parameters.
+    /// Returns the type if its body is not searched for parameters.
     pub(crate) fn other(self) -> Option<&'h str> {
         (!self.is_form() && !self.is_multipart()).then_some(self.kind)
     }
 
-    /// Old clients send forms without saying so.
+    /// Old clients send forms without the proper content type.
     fn is_form(self) -> bool {
         let begins =
             |start: &str| self.kind.get(..start.len()).is_some_and(|kind| kind.eq_ignore_ascii_case(start));
@@ -55,24 +55,24 @@ impl<'h> ContentType<'h> {
         self.kind.eq_ignore_ascii_case("multipart/form-data")
     }
 
-    /// The body, when it is a form of `name=value` pairs; else nothing.
+    /// Returns the body if it is a URL-encoded form, and an empty slice otherwise.
     pub(crate) fn form(self, body: &[u8]) -> Cow<'_, [u8]> {
         if self.is_form() { unmarked(body) } else { Cow::Borrowed(&[]) }
     }
 
-    /// The fields of a body in `multipart/form-data`, and the file in it where one is taken; none of another body.
+    /// Parses a `multipart/form-data` body, with one file if `accepts_file`. Other bodies yield no fields.
     ///
     /// # Errors
-    /// 400 for a body that is not what it says it is, for a file too many, and for a field that is no text in UTF-8.
+    /// Returns 400 for a malformed body, an unexpected file, or a field that is not UTF-8.
     pub(crate) fn fields(self, body: &Bytes, takes_file: bool) -> Result<Sent, ApiError> {
         if !self.is_multipart() || body.is_empty() {
             return Ok(Sent::default());
         }
         let boundary = self.parameter("boundary").filter(|boundary| !boundary.is_empty());
         let boundary = boundary.ok_or_else(|| malformed("its Content-Type names no boundary"))?;
-        // All of the body is there, so that no step of the reading waits.
+        // The body is fully buffered, so parsing never waits.
         let read = fields(body.clone(), boundary, takes_file).now_or_never();
-        read.unwrap_or_else(|| Err(malformed("it ends too early")))
+        read.unwrap_or_else(|| Err(malformed("it is truncated")))
     }
 }
 
@@ -80,7 +80,7 @@ fn malformed(why: impl std::fmt::Display) -> ApiError {
     ApiError::illegal(format!("the multipart/form-data body is malformed: {why}"))
 }
 
-/// What a multipart form holds.
+/// The fields and file of a multipart form.
 #[derive(Debug, Default)]
 pub(crate) struct Sent {
     pub(crate) fields: Vec<(String, String)>,

@@ -1,4 +1,4 @@
-//! One request as a handler sees it.
+//! The request type that HTTP handlers receive.
 
 use super::catalog::{RouteCatalog, Version};
 use super::client_address::client_address;
@@ -18,42 +18,42 @@ use std::ops::Deref;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-// Names that are asked for with every request: as text each would be parsed every time.
+// Headers read on every request, pre-parsed for speed.
 const CLIENT_VERSION: HeaderName = HeaderName::from_static("client-version");
 
-/// One request, read whole.
+/// A fully read request.
 pub struct Asked<'a> {
     /// Authenticates and authorizes callers.
     pub(super) guard: &'a Arc<dyn Recorder>,
-    /// whose word on the address of a client is taken
+    /// Proxies trusted to report the client's address.
     pub proxies: &'a Targets,
-    /// the routes, with how requests to them went
+    /// The routes and their statistics.
     pub router: &'a dyn RouteCatalog,
-    /// method, address and headers
+    /// Method, URI and headers.
     pub head: &'a Parts,
-    /// the path behind the context path
+    /// The path without the context path.
     pub path: &'a str,
-    /// query and form
+    /// Query and form parameters.
     pub params: Params<'a>,
-    /// the body, whatever it is said to be: curl calls JSON a form unless it is told otherwise
+    /// The raw body, regardless of content type: curl labels JSON as a form by default.
     pub body: &'a [u8],
-    /// the file of a form, on routes that take one
+    /// The uploaded file, on routes that accept one.
     pub file: Option<Bytes>,
-    /// where it comes from
+    /// The peer's socket address.
     pub peer: SocketAddr,
-    /// who asks
+    /// The caller, who may be anonymous.
     pub who: Who,
-    /// what the route needs a right for
+    /// The permission that the route requires.
     pub right: Right,
-    /// generation of the API that was called
+    /// The route's API version.
     pub version: Version,
-    /// when its head was read
+    /// When the request head was read.
     pub began: Instant,
 }
 
-/// A request, and the state of the routes that it was made to.
+/// A request together with its route's state.
 pub struct Call<'a, S> {
-    /// what these routes work on
+    /// The route's state.
     pub app: &'a S,
     asked: &'a Asked<'a>,
 }
@@ -63,7 +63,7 @@ impl<'a, S> Call<'a, S> {
         Self { app, asked }
     }
 
-    /// The same request to other state.
+    /// Returns the same request with another state.
     pub fn to<T>(&self, app: &'a T) -> Call<'a, T> {
         Call { app, asked: self.asked }
     }
@@ -78,10 +78,10 @@ impl<'a, S> Deref for Call<'a, S> {
 }
 
 impl Asked<'_> {
-    /// Makes sure that whoever asks may do there what the route does.
+    /// Checks that the caller may perform the route's action on `resource`.
     ///
     /// # Errors
-    /// 403 where he may not.
+    /// Returns 403 otherwise.
     pub fn allow<'p>(&self, place: impl Into<Place<'p>>) -> Result<(), ApiError> {
         let action = match self.right {
             Right::To(action, _) => action,
@@ -90,10 +90,10 @@ impl Asked<'_> {
         self.allow_to(action, place)
     }
 
-    /// The same for something else than what the route does.
+    /// Checks that the caller may perform `action` on `resource`.
     ///
     /// # Errors
-    /// As [`Asked::allow`].
+    /// Returns 403 otherwise.
     pub fn allow_to<'p>(&self, action: Action, place: impl Into<Place<'p>>) -> Result<(), ApiError> {
         let place = place.into();
         if let Some(lockout) = self.who.lockout(action, &place) {
@@ -126,12 +126,12 @@ impl Asked<'_> {
         self.client().parse().unwrap_or(self.peer.ip())
     }
 
-    /// Whether whoever asks may see it in a list.
+    /// Returns whether the caller may read `resource`, for filtering lists.
     pub fn sees<'p>(&self, place: impl Into<Place<'p>>) -> bool {
         self.who.may(Action::Read, &place.into())
     }
 
-    /// What the caller says it is: `User-Agent`, or `Client-Version` without one.
+    /// Returns `User-Agent`, or else `Client-Version`.
     pub fn agent(&self) -> &str {
         agent(&self.head.headers)
     }
@@ -141,7 +141,7 @@ impl Asked<'_> {
         header_text(&self.head.headers, name)
     }
 
-    /// The address of the client: see [`client_address`].
+    /// Returns the client's address; see [`client_address`].
     pub fn client(&self) -> String {
         client_address(&self.head.headers, self.peer.ip(), self.proxies)
     }
@@ -151,7 +151,7 @@ impl Asked<'_> {
         is_local(self.head, self.peer)
     }
 
-    /// How this generation writes truth values.
+    /// Returns the boolean syntax of this API version.
     pub fn spelling(&self) -> Spelling {
         match self.version {
             Version::V1 => Spelling::Loose,

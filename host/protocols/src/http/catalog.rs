@@ -3,27 +3,27 @@
 use muster_base::tally::Tallied;
 use muster_core::access::Right;
 
-/// Classes of statuses, as metrics call them.
+/// Metric labels of the status classes.
 pub const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
 
-/// How requests to one route went.
+/// Statistics of one route.
 pub struct Answered<'a> {
-    /// the methods that it takes
+    /// The accepted methods.
     pub method: &'static str,
-    /// its pattern, never what a client sent
+    /// The route's pattern, never a client-supplied path.
     pub route: &'a str,
-    /// by [`CLASSES`]
+    /// Statistics by [`CLASSES`].
     pub tallied: Tallied<{ CLASSES.len() }>,
 }
 
-/// The generation of the API: names, truth values and required parameters differ.
+/// Version of the Nacos API. Names, booleans and required parameters differ between versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
-    /// grouped names, loose truth values
+    /// Grouped names and loose booleans.
     V1,
-    /// bare names with a separate group
+    /// Plain names with a separate group.
     V2,
-    /// as v2
+    /// Like v2.
     V3,
 }
 

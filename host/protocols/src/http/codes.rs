@@ -1,11 +1,11 @@
 //! Result codes of the v2 and v3 envelope, with their fixed texts. Source: Nacos `ErrorCode`.
 
-/// A result code and the text that always goes with it.
+/// A result code and its fixed message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Code {
-    /// the `code` field
+    /// The `code` field.
     pub number: u32,
-    /// the `message` field
+    /// The `message` field.
     pub message: &'static str,
 }
 
@@ -77,11 +77,11 @@ codes! {
     NO_SELECTED_CONFIG = 100_006, "No configuration selected";
 }
 
-/// `code` inside the reply to a beat (not the envelope). Source: Nacos `NamingResponseCode`.
+/// The `code` inside a heartbeat response (not the envelope). Source: Nacos `NamingResponseCode`.
 pub mod beat {
-    /// the instance is known
+    /// The instance is registered.
     pub const OK: u32 = 10200;
-    /// it is not, and the beat did not say enough to register it
+    /// The instance is unknown, and the heartbeat lacks the details to register it.
     pub const RESOURCE_NOT_FOUND: u32 = 20404;
 }
 

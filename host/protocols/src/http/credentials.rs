@@ -1,4 +1,5 @@
-//! What a request says of who sends it, in all the places where clients put that, and whether it comes from this machine.
+//! Extracts credentials from a request, and detects local requests.
+//!
 //! Source: Nacos `HttpIdentityContextBuilder`.
 
 use super::header::header_text;
@@ -11,12 +12,12 @@ use http::request::Parts;
 use http::{HeaderMap, Uri};
 use std::net::{IpAddr, SocketAddr};
 
-// Names of parameters, and of headers. Every beat is searched for them: as text each would be parsed every time.
+// Parameter and header names, pre-parsed because every heartbeat is searched for them.
 static TOKEN: HeaderName = HeaderName::from_static("accesstoken");
 static USERNAME: HeaderName = HeaderName::from_static("username");
 static PASSWORD: HeaderName = HeaderName::from_static("password");
 
-/// The header `Authorization`, read once.
+/// A parsed `Authorization` header.
 pub(super) struct Presented<'a> {
     token: Option<&'a str>,
     signature: Option<&'a str>,
@@ -24,14 +25,14 @@ pub(super) struct Presented<'a> {
 }
 
 impl<'a> Presented<'a> {
-    /// Other schemes say nothing.
+    /// Ignores unknown schemes.
     pub(super) fn of(headers: &'a HeaderMap) -> Self {
         let value = header_text(headers, AUTHORIZATION).unwrap_or_default();
         let after = |scheme: &str| value.strip_prefix(scheme).map(str::trim).filter(|rest| !rest.is_empty());
         Self { token: after("Bearer "), signature: after(SIGNED), basic: after("Basic ").and_then(basic) }
     }
 
-    /// What counts, in the order in which Nacos looks.
+    /// Returns the credentials, with Nacos's order of precedence.
     pub(super) fn credentials(
         &'a self,
         (head, params, body): (&'a Parts, &'a Params<'_>, &'a [u8]),
@@ -47,7 +48,7 @@ impl<'a> Presented<'a> {
         let signed = Signed { method: head.method.as_str(), target, body };
         let login = if token.is_some() { None } else { login().or_else(basic) };
         let signature = self.signature.map(|signature| (signature, signed));
-        // only wrong passwords are counted by it
+        // The address is needed only for login throttling.
         let from = if login.is_none() { IpAddr::from([0, 0, 0, 0]) } else { from() };
         Credentials { token, login, signature, from }
     }
@@ -59,11 +60,11 @@ fn basic(text: &str) -> Option<(String, String)> {
     Some((name.to_owned(), password.to_owned()))
 }
 
-/// What proxies add. One on the same machine looks local, too.
+/// Headers added by proxies. A proxy on the same machine would otherwise look local.
 const FORWARDED: [&str; 4] = ["x-forwarded-for", "x-real-ip", "forwarded", "via"];
 
-/// Whether a request was made on this machine, by a program and not by a web page that somebody looks at there: a page of
-/// somebody else's names another origin, or another host that was made to lead here.
+/// Returns whether a request comes from a program on this machine. Requests from foreign web pages are
+/// excluded by their origin (CSRF) or host (DNS rebinding).
 pub(super) fn is_local(head: &Parts, peer: SocketAddr) -> bool {
     let text = |name| head.headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let host = text(HOST).map(str::to_owned).or_else(|| head.uri.host().map(str::to_owned));
@@ -76,7 +77,7 @@ pub(super) fn is_local(head: &Parts, peer: SocketAddr) -> bool {
         && !head.headers.get("sec-fetch-site").is_some_and(|site| site.to_str().map_or(true, is_of_page))
 }
 
-/// Whether a host, with or without a port, can only be this machine.
+/// Returns whether `host`, with an optional port, always denotes this machine.
 fn is_own(host: &str) -> bool {
     let bare = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! What went wrong, apart from how each generation of the API says it.
+//! API errors, and their rendering for each API version.
 
 use super::codes::{self, Code};
 use crate::access::Denied;
@@ -8,10 +8,10 @@ use muster_core::validate::ParamProblem;
 use std::borrow::Cow;
 use std::fmt;
 
-/// How an API answers: errors are rendered in the caller's dialect.
+/// The format in which an API renders errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
-    /// v1: the text alone
+    /// v1: plain text.
     Text,
     /// v1 core and console: `{"code":200,"message":…,"data":…}`
     Rest,
@@ -19,7 +19,7 @@ pub enum Dialect {
     Envelope,
 }
 
-/// A request that is not answered as asked. Holds only what the client may read.
+/// An error response. Contains only what the client may see.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ApiError {
     pub(super) status: StatusCode,
@@ -28,16 +28,16 @@ pub struct ApiError {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Kind {
-    /// A required parameter: its name, its Java type, whether Nacos leaves the check to its framework, and, where it may
-    /// have been sent in a way that is not read, a remark on that.
+    /// A missing parameter: its name, its Java type, whether Nacos leaves the check to its framework, and a
+    /// hint if it may be in an unparsed body.
     Missing { name: &'static str, kind: &'static str, framework: bool, elsewhere: String },
-    /// A text for the client, and the code of the envelope.
+    /// A message and the envelope's code.
     Coded { code: Code, text: Cow<'static, str> },
-    /// A text that is sent bare in every dialect: the limits of parameters.
+    /// A parameter validation error, sent as plain text in every format.
     Bare(String),
-    /// A fault of this node: the text is the envelope's message.
+    /// A server error. The text becomes the envelope's message.
     Fault(String),
-    /// Whoever asks may not.
+    /// Access is denied.
     Denied(Denied),
 }
 
@@ -58,90 +58,89 @@ impl ApiError {
         Self { status: StatusCode::BAD_REQUEST, kind }
     }
 
-    /// An argument that cannot be used (400).
+    /// An invalid argument (400).
     pub fn illegal(text: impl Into<Cow<'static, str>>) -> Self {
         Self::coded(StatusCode::BAD_REQUEST, codes::PARAMETER_VALIDATE_ERROR, text)
     }
 
-    /// Text that should be a number (400), in Java's words.
+    /// An invalid number (400), worded as in Java.
     pub fn not_a_number(text: &str) -> Self {
         Self::illegal(format!("For input string: \"{text}\""))
     }
 
-    /// A parameter whose bytes are no text in UTF-8 (400). What other charsets they might be in is not guessed.
+    /// A parameter that is not UTF-8 (400). Other charsets are never guessed.
     pub fn not_utf8(name: &str) -> Self {
         Self::illegal(format!(
-            "Param '{name}' is not UTF-8 text, and nothing else is read: send it in UTF-8."
+            "Param '{name}' is not UTF-8 text: send it in UTF-8."
         ))
     }
 
-    /// A parameter beyond ASCII (400), which would be read as UTF-8, whereas its `charset` is said to be another.
+    /// A non-ASCII parameter whose declared `charset` is not UTF-8 (400).
     pub fn other_charset(name: &str, charset: &str) -> Self {
         Self::illegal(format!(
-            "Param '{name}' has characters beyond ASCII, which are read as UTF-8 only, but its charset is said to be \
-             '{charset}': send UTF-8 and say so."
+            "Param '{name}' has non-ASCII characters, but its declared charset is '{charset}': send \
+             and declare UTF-8."
         ))
     }
 
-    /// More than `most` parameters (400).
+    /// More than `max` parameters (400).
     pub fn too_many_params(most: usize) -> Self {
         Self::illegal(format!("the request has more than {most} parameters"))
     }
 
-    /// The same, for a request with a body of the type `kind`, which was not looked at for parameters: the missing one may be
-    /// in there.
+    /// If a parameter is missing, adds a hint that a body of type `kind` is not searched for parameters.
     #[must_use]
     pub fn beside_body_of(mut self, kind: &str) -> Self {
         if let Kind::Missing { elsewhere, .. } = &mut self.kind {
             *elsewhere = format!(
-                " (the body is '{kind}', where parameters are not looked for: send \
+                " (the body is '{kind}', which is not searched for parameters: send \
                  'application/x-www-form-urlencoded')"
             );
         }
         self
     }
 
-    /// A refusal with its own status and code.
+    /// An error with a specific status and code.
     pub fn coded(status: StatusCode, code: Code, text: impl Into<Cow<'static, str>>) -> Self {
         Self { status, kind: Kind::Coded { code, text: text.into() } }
     }
 
-    /// A bad request with its own code.
+    /// A bad request (400) with a specific code.
     pub fn refused(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
         Self::coded(StatusCode::BAD_REQUEST, code, text)
     }
 
-    /// Something that does not exist (404).
+    /// A missing resource (404).
     pub fn not_found(code: Code, text: impl Into<Cow<'static, str>>) -> Self {
         Self::coded(StatusCode::NOT_FOUND, code, text)
     }
 
-    /// A fault of this node (500).
+    /// A server error (500) whose text the client may see.
     pub fn fault(error: &impl fmt::Display) -> Self {
         Self { status: StatusCode::INTERNAL_SERVER_ERROR, kind: Kind::Fault(error.to_string()) }
     }
 
-    /// A fault of this node (500) whose text is for its operators: the client is told where to find it.
+    /// A server error (500) whose cause is logged. The client gets an incident id.
     pub fn internal(error: &impl fmt::Display) -> Self {
         Self::fault(&incident(error))
     }
 
-    /// This node cannot answer now: overloaded, stopping, or without a quorum (503).
+    /// The node is overloaded, stopping or without a quorum (503).
     pub fn unavailable(error: &impl fmt::Display) -> Self {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, kind: Kind::Fault(error.to_string()) }
     }
 
-    /// The status it is answered with.
+    /// Returns the HTTP status.
     pub fn status(&self) -> StatusCode {
         self.status
     }
 
-    /// Whether it speaks of this node and not of the request.
+    /// Returns whether the node, rather than the request, caused the error.
     pub fn is_fault(&self) -> bool {
         matches!(self.kind, Kind::Fault(_))
     }
 
-    /// The text v1 answers with.
+    /// Returns the message as v1 words it.
     pub fn text(&self) -> Cow<'_, str> {
         match &self.kind {
             Kind::Missing { name, framework: false, elsewhere, .. } => {
@@ -156,7 +155,7 @@ impl ApiError {
         }
     }
 
-    /// Why whoever asks may not, where that is it.
+    /// Returns the reason if access was denied.
     pub fn denied(&self) -> Option<Denied> {
         match self.kind {
             Kind::Denied(denied) => Some(denied),

@@ -1,4 +1,4 @@
-//! From a request to its reply.
+//! HTTP request pipeline: routing, checks, authorization and handler dispatch.
 
 use super::bodies::Bodies;
 use super::body::ContentType;
@@ -24,7 +24,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
 
-/// Parameters that a record of a request tells, and how much of their values: names, and never texts or passwords.
+/// Parameters included in an audit log entry: only names, never content or passwords.
 const TOLD: [&str; 15] = [
     "namespaceId",
     "groupName",
@@ -44,44 +44,44 @@ const TOLD: [&str; 15] = [
 ];
 const LONGEST_TOLD: usize = 512;
 
-/// What stands before the handlers of some paths.
+/// A filter that runs before the handlers.
 pub trait Gate: Send + Sync {
-    /// Looks at a request before a route is looked for; a reply is its answer.
+    /// Inspects the request head. Returning a response ends the request.
     fn before(&self, _head: &Parts, _path: &str) -> Option<Reply> {
         None
     }
 
-    /// Looks at the parameters before the handler does.
+    /// Checks the parameters before the handler runs.
     ///
     /// # Errors
-    /// What the client is told.
+    /// The error is sent to the client.
     fn check(&self, _path: &str, _params: &Params<'_>) -> Result<(), ApiError> {
         Ok(())
     }
 }
 
-/// Answers what no route takes: a path that nobody has, or one that takes other methods and speaks this dialect.
+/// Handles unmatched requests. Receives the path's error format if only the method is wrong.
 pub type Otherwise = fn(&Parts, &str, Option<Dialect>) -> Reply;
 
-/// The front end. Shared by all connections.
+/// The HTTP front end, shared by all connections.
 pub struct Front {
-    /// its settings
+    /// The front end's settings.
     pub settings: Settings,
-    /// the bodies of requests
+    /// Reads request bodies.
     pub bodies: Bodies,
-    /// the routes
+    /// The routes.
     pub router: Router,
-    /// whether the durable data are loaded, which most of them need
+    /// Reports whether the durable data, which most routes need, are loaded.
     pub status: Arc<NodeStatus>,
-    /// what stands before them
+    /// Filters that run before the handlers.
     pub gates: Vec<Arc<dyn Gate>>,
-    /// who may ask them
+    /// Authenticates and audits requests.
     pub guard: Arc<dyn Recorder>,
-    /// what answers where there is none
+    /// Handles unmatched requests.
     pub otherwise: Otherwise,
 }
 
-/// A request whose body is not there yet, or whose handler waits for something.
+/// A request that must wait for its body or its handler.
 pub(super) struct Waiting<B> {
     route: Arc<Route>,
     peer: SocketAddr,
@@ -90,26 +90,25 @@ pub(super) struct Waiting<B> {
     began: Instant,
 }
 
-/// What a handler has made of a request.
 enum Handled {
     Answered(Reply),
     Held(Hold),
 }
 
-/// A request without its body.
+/// A request head and its route.
 #[derive(Clone, Copy)]
 struct Heard<'a> {
     route: &'a Route,
     peer: SocketAddr,
     head: &'a Parts,
-    /// behind the context path
+    /// Without the context path.
     path: &'a str,
     began: Instant,
 }
 
 impl Front {
-    /// Answers a request, and counts how that went. Most are answered out of memory, and that is done here: a future for
-    /// everything that a request may wait for has kilobytes, which would be moved about for each of them.
+    /// Handles a request synchronously if possible, and records its outcome. This fast path avoids moving a
+    /// future of several kilobytes for the majority of requests, which are served from memory.
     pub(super) fn answer<B: http_body::Body>(
         &self,
         peer: SocketAddr,
@@ -148,7 +147,7 @@ impl Front {
         Ok(reply)
     }
 
-    /// The answer to a request that has waited.
+    /// Handles a request that could not be handled synchronously.
     pub(super) async fn finish<B>(&self, waiting: Box<Waiting<B>>, owed: &OwedResponse) -> Reply
     where
         B: http_body::Body<Data = Bytes> + Unpin,
@@ -159,7 +158,7 @@ impl Front {
             route.answers.count(reply.status(), began.elapsed());
             reply
         };
-        // Boxed, so that none of its kilobytes stay with a request that is held.
+        // Boxed, so that a long poll does not retain this large future.
         let handled = Box::pin(async move {
             let Waiting { route, peer, head, body, .. } = *waiting;
             let path = self.inside(&head).unwrap_or(head.uri.path());
@@ -181,14 +180,14 @@ impl Front {
         counted(hold.await)
     }
 
-    /// The path as routes know it; none outside of the context path.
+    /// Strips the context path. Returns `None` for a path outside it.
     fn inside<'h>(&self, head: &'h Parts) -> Option<&'h str> {
         let path = head.uri.path();
         let inside = path.strip_prefix(self.settings.context_path.as_str());
         inside.or_else(|| self.settings.bare.contains(&path).then_some(path))
     }
 
-    /// What a request is told that is not looked at any further.
+    /// Rejects a request if its API is disabled, the data are not loaded, or a rate limit is exceeded.
     fn refusal(&self, heard: Heard<'_>) -> Option<Reply> {
         let Heard { route, head, .. } = heard;
         let gone = || self.settings.compatibility.refusal(&route.family);
@@ -211,9 +210,9 @@ impl Front {
         self.not_loaded().unwrap_or_else(|| denied.into())
     }
 
-    /// The answer to a request without a body, where neither its handler nor a password has to be waited for.
+    /// Handles a request without a body, unless the handler or password verification must wait.
     fn at_once(&self, heard: Heard<'_>) -> Option<Reply> {
-        // A record of what changed is written durably.
+        // Audit log entries need a durable write.
         if heard.route.handler.waits() || heard.route.recorded {
             return None;
         }
@@ -228,7 +227,7 @@ impl Front {
         heard.route.handler.at_once(&self.asked(heard, (params, b"", None), who)).transpose()
     }
 
-    /// Who asks, where that can be told at once. What he names is looked at by the handler, as it reads it.
+    /// Authorizes the route unless a password must be verified. The handler authorizes individual resources.
     fn known(&self, heard: Heard<'_>, sent: (&Params<'_>, &[u8])) -> Option<Result<Who, ApiError>> {
         if heard.route.right == Right::Open {
             return Some(Ok(Who::anonymous(self.guard.anybody(false))));
@@ -241,7 +240,7 @@ impl Front {
         Some(known.map_err(|denied| self.denial(denied)))
     }
 
-    /// The same where a password has to be verified.
+    /// Authorizes the route, verifying a password if necessary.
     async fn verified(&self, heard: Heard<'_>, sent: (&Params<'_>, &[u8])) -> Result<Who, ApiError> {
         let (presented, from) = (Presented::of(&heard.head.headers), || self.origin(heard));
         let credentials = presented.credentials((heard.head, sent.0, sent.1), from);
@@ -286,7 +285,7 @@ impl Front {
         }
     }
 
-    /// The answer, which is recorded where people change something.
+    /// Wraps `future` in audit logging if the route is audited.
     fn recorded<'a>(&'a self, route: &Route, asked: &Asked<'_>, answer: Answer<'a>) -> Answer<'a> {
         if !route.recorded {
             return answer;
@@ -320,7 +319,7 @@ impl Front {
                 let patience = if asked.file.is_some() { limits.file } else { limits.request };
                 let answer = timeout(patience, answer).await;
                 answer
-                    .unwrap_or_else(|_| Err(ApiError::unavailable(&"not answered in time, try again later")))
+                    .unwrap_or_else(|_| Err(ApiError::unavailable(&"request timed out, try again later")))
                     .map(Handled::Answered)
             }
             Running::Held(hold) => hold.map(Handled::Held),
@@ -332,7 +331,7 @@ impl Front {
     }
 }
 
-/// The parameters of the query, and behind them those of the body.
+/// Returns the query parameters, followed by those of the body.
 fn parameters<'a>(
     head: &'a Parts,
     kind: ContentType<'_>,
@@ -347,7 +346,7 @@ fn parameters<'a>(
     named(Params::parse(head.uri.query(), b"")?.and(sent))
 }
 
-/// Parameters in the charset that they name themselves, which is Nacos's own word for that of all of them.
+/// Checks the parameters against `encoding`, the Nacos parameter that declares their charset.
 fn named(params: Params<'_>) -> Result<Params<'_>, ApiError> {
     params.check_charset(params.get("encoding"))?;
     Ok(params)
@@ -355,7 +354,7 @@ fn named(params: Params<'_>) -> Result<Params<'_>, ApiError> {
 
 fn refuse(head: &Parts, family: &Family, error: &ApiError) -> Reply {
     if error.status() == StatusCode::INTERNAL_SERVER_ERROR && error.is_fault() {
-        tracing::warn!(method = %head.method, path = head.uri.path(), error = %error.text(), "not answered");
+        tracing::warn!(method = %head.method, path = head.uri.path(), error = %error.text(), "request failed");
     } else {
         tracing::debug!(method = %head.method, path = head.uri.path(), error = %error.text(), "refused");
     }

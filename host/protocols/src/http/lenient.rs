@@ -1,27 +1,27 @@
-//! JSON scalars as old clients write them: numbers as text, text as numbers.
+//! Lenient JSON scalars for old clients, which mix up numbers and strings.
 
 use super::error::ApiError;
 use muster_core::validate::ParamProblem;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 use std::fmt;
 
-/// A number, or text that is one.
+/// A number or a numeric string.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Number(pub f64);
 
 impl Number {
-    /// The port it stands for.
+    /// Converts the number to a port.
     ///
     /// # Errors
-    /// Not a whole number from 0 to 65535.
+    /// Fails unless it is an integer from 0 to 65535.
     pub fn as_port(self) -> Result<u16, ApiError> {
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "compared afterwards")]
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the result is checked below")]
         let port = self.0 as u16;
         if f64::from(port) == self.0 { Ok(port) } else { Err(ParamProblem::Port.into()) }
     }
 }
 
-/// Text, or a number or truth value as text.
+/// A string, or a number or boolean converted to one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Text(pub String);
 

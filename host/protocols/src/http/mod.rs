@@ -1,6 +1,6 @@
-//! HTTP: a request passes the gates, becomes parameters, and is answered by the handler of its route.
+//! HTTP front end: filters a request, parses its parameters and calls its route's handler.
 //!
-//! Handlers are declared in a [`Table`], each with the state that it works on and the right that it needs.
+//! Handlers are registered in a [`Table`], each with its state and required permission.
 
 mod admission;
 mod bodies;
@@ -36,7 +36,7 @@ pub use router::{Answer, Outcome, Router, Routes, Run, Table};
 pub use server::serve;
 pub use settings::{Compatibility, Limits, Settings};
 
-/// `later!(handler)` makes a [`Run`] of an asynchronous function that takes a [`Call`], and more arguments where they are given.
+/// Creates a [`Run`] from an async function that takes a [`Call`] and any extra arguments.
 #[macro_export]
 macro_rules! later {
     ($handler:path $(, $more:expr)*) => {
@@ -44,7 +44,7 @@ macro_rules! later {
     };
 }
 
-/// `soon!(at_once, handler)` answers at once where nothing has to be waited for, and else as `later!(handler)`.
+/// Creates a [`Run`] that tries a synchronous fast path, and falls back to `later!(handler)`.
 #[macro_export]
 macro_rules! soon {
     ($at_once:path, $handler:path) => {

@@ -1,4 +1,4 @@
-//! Pages of lists.
+//! Pagination.
 
 use super::call::Asked;
 use super::error::ApiError;
@@ -7,30 +7,31 @@ use super::router::Version;
 /// One page of a list; numbers start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// which page
+    /// The page number.
     pub number: usize,
-    /// how long it is
+    /// Number of items per page.
     pub size: usize,
 }
 
 impl Page {
-    /// The items of this page.
+    /// Returns the items of this page.
     pub fn of<T>(self, items: &[T]) -> &[T] {
         let start = self.number.saturating_sub(1).saturating_mul(self.size).min(items.len());
         let end = start.saturating_add(self.size).min(items.len());
         &items[start..end]
     }
 
-    /// How many pages `total` items fill.
+    /// Returns the number of pages needed for `total` items.
     pub fn pages(self, total: usize) -> usize {
         total.div_ceil(self.size.max(1))
     }
 }
 
-/// `pageNo` and `pageSize`, with defaults. v3 refuses numbers below 1 (N140), older ones bend them.
+/// Parses `pageNo` and `pageSize`, with defaults. v3 rejects values below 1 (N140); older versions clamp
+/// them.
 ///
 /// # Errors
-/// Not a number, or below 1 on v3.
+/// Fails if a value is not a number, or is below 1 on v3.
 pub fn page(asked: &Asked<'_>, number: usize, size: usize) -> Result<Page, ApiError> {
     let read = |name: &'static str, default: usize| -> Result<usize, ApiError> {
         let given: i64 = asked.params.number(name)?.unwrap_or_else(|| i64::try_from(default).unwrap_or(1));
@@ -44,10 +45,10 @@ pub fn page(asked: &Asked<'_>, number: usize, size: usize) -> Result<Page, ApiEr
     Ok(Page { number: read("pageNo", number)?, size: read("pageSize", size)? })
 }
 
-/// `pageNo` and `pageSize`, both required.
+/// Parses the required `pageNo` and `pageSize`.
 ///
 /// # Errors
-/// Missing, or not a number.
+/// Fails if either is missing or not a number.
 pub fn required_page(asked: &Asked<'_>) -> Result<Page, ApiError> {
     asked.params.required("pageNo")?;
     asked.params.required("pageSize")?;

@@ -12,7 +12,7 @@ use std::str::FromStr;
 #[derive(Debug, Default)]
 pub struct Params<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
-/// Most parameters of one request. Source: `maxParameterCount` of Nacos's servlet container.
+/// Maximum number of parameters per request. Source: `maxParameterCount` of Nacos's servlet container.
 pub const MOST: usize = 1_000;
 
 impl FromIterator<(String, String)> for Params<'_> {
@@ -22,10 +22,10 @@ impl FromIterator<(String, String)> for Params<'_> {
 }
 
 impl<'a> Params<'a> {
-    /// From the query string and a form body; the query's values come first.
+    /// Parses the query string and a form body. Query values come first.
     ///
     /// # Errors
-    /// 400 for text that is not UTF-8, and for too many.
+    /// Returns 400 for invalid UTF-8 or too many parameters.
     pub fn parse(query: Option<&'a str>, form: &'a [u8]) -> Result<Self, ApiError> {
         let query = query.unwrap_or_default();
         if query.is_empty() && form.is_empty() {
@@ -39,7 +39,7 @@ impl<'a> Params<'a> {
         Ok(Self(pairs))
     }
 
-    /// These, and `more` behind them.
+    /// Appends `more` to these parameters.
     pub fn and(mut self, more: Self) -> Self {
         if self.0.is_empty() {
             return more;
@@ -48,10 +48,10 @@ impl<'a> Params<'a> {
         self
     }
 
-    /// Whether they can be what the client wrote in the `charset` that it names for them, none being UTF-8.
+    /// Checks all parameters against the declared `charset`. `None` means UTF-8.
     ///
     /// # Errors
-    /// As [`check_charset`].
+    /// See [`check_charset`].
     #[inline]
     pub fn check_charset(&self, charset: Option<&str>) -> Result<(), ApiError> {
         if charset.is_none() {
@@ -60,81 +60,82 @@ impl<'a> Params<'a> {
         self.0.iter().try_for_each(|(name, value)| check_charset(name, value, charset))
     }
 
-    /// All pairs, values trimmed.
+    /// Returns all pairs, with trimmed values.
     pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_ref(), trimmed(value)))
     }
 
-    /// The first value of `name`, trimmed; none when it is missing or blank.
+    /// Returns the first value of `name`, trimmed, unless it is blank.
     #[inline]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.raw(name).map(trimmed).filter(|value| !value.is_empty())
     }
 
-    /// The first value of `name` as it was sent; none when it is missing.
-    #[inline] // a name that is known where it is asked for is compared as a few numbers
+    /// Returns the first value of `name`, untrimmed.
+    #[inline] // Inlining turns the comparison with a constant name into a few integer comparisons.
     pub fn raw(&self, name: &str) -> Option<&str> {
         let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
         Some(&**value)
     }
 
-    /// The first value of `name` in whichever case, as it was sent; none when it is missing or blank.
+    /// Returns the first non-blank value of `name`, untrimmed, ignoring the case of the name.
     pub fn credential(&self, name: &str) -> Option<&str> {
         let mut found = self.0.iter().filter(|(key, _)| key.eq_ignore_ascii_case(name));
         found.find(|(_, value)| !value.trim().is_empty()).map(|(_, value)| &**value)
     }
 
-    /// The first of `names` that has a value.
+    /// Returns the value of the first of `names` that has one.
     pub fn get_any(&self, names: &[&str]) -> Option<&str> {
         names.iter().find_map(|name| self.get(name))
     }
 
-    /// The value of `name`, or `default`.
+    /// Returns the value of `name`, or `default`.
     #[inline]
     pub fn or<'s>(&'s self, name: &str, default: &'s str) -> &'s str {
         self.get(name).unwrap_or(default)
     }
 
-    /// The value of `name`.
+    /// Returns the value of a required parameter.
     ///
     /// # Errors
-    /// [`ApiError::missing`].
+    /// Returns [`ApiError::missing`] if it is absent or blank.
     #[inline]
     pub fn required(&self, name: &'static str) -> Result<&str, ApiError> {
         self.get(name).ok_or_else(|| ApiError::missing(name))
     }
 
-    /// A number, none when it is not given.
+    /// Parses an optional number.
     ///
     /// # Errors
-    /// [`ApiError::not_a_number`].
+    /// Returns [`ApiError::not_a_number`] if it is invalid.
     #[inline]
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
         self.get(name).map(|text| parse(text)).transpose()
     }
 
-    /// A number that must be given.
+    /// Parses a required number.
     ///
     /// # Errors
-    /// [`ApiError::missing`] or [`ApiError::not_a_number`].
+    /// Returns [`ApiError::missing`] or [`ApiError::not_a_number`].
     pub fn required_number<T: FromStr>(&self, name: &'static str) -> Result<T, ApiError> {
         let text = self.get(name).ok_or_else(|| ApiError::missing_kind(name, "Integer", false))?;
         parse(text)
     }
 
-    /// A truth value, none when it is not given.
+    /// Parses an optional boolean.
     ///
     /// # Errors
-    /// 400 for a word that `spelling` does not know.
+    /// Returns 400 if the value is invalid in `syntax`.
     pub fn flag(&self, name: &str, spelling: Spelling) -> Result<Option<bool>, ApiError> {
         self.get(name).map(|text| spelling.read(text)).transpose()
     }
 }
 
-/// All is read as UTF-8. Of another charset that is right for ASCII only, which is why anybody may name one.
+/// Checks a parameter against the declared charset. Parameters are always decoded as UTF-8, so other charsets
+/// are accepted only for ASCII.
 ///
 /// # Errors
-/// 400 for text beyond ASCII when `charset` is not UTF-8.
+/// Returns 400 for non-ASCII text if `charset` is not UTF-8.
 pub fn check_charset(name: &str, value: &str, charset: Option<&str>) -> Result<(), ApiError> {
     let is_utf8 =
         |charset: &str| ["", "utf-8", "utf8"].iter().any(|known| charset.eq_ignore_ascii_case(known));
@@ -146,7 +147,7 @@ pub fn check_charset(name: &str, value: &str, charset: Option<&str>) -> Result<(
 }
 
 fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Result<(), ApiError> {
-    // One search passes over all pairs that have nothing encoded, which are most.
+    // One search skips all pairs without escapes, which are the majority.
     let next_encoded = |from: usize| memchr2(b'%', b'+', &text.as_bytes()[from..]).map(|at| from + at);
     let (mut start, mut encoded) = (0, next_encoded(0));
     for end in memchr_iter(b'&', text.as_bytes()).chain([text.len()]) {
@@ -174,13 +175,13 @@ fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Re
     Ok(())
 }
 
-/// What stands before the first `at`, and what behind it. Pieces are so short that a search for text takes longer to prepare.
+/// Splits at the first `at`. The pieces are so short that a string search would spend longer on setup.
 fn cut(text: &str, at: u8) -> (&str, &str) {
     let end = text.bytes().position(|byte| byte == at);
     end.map_or((text, ""), |end| (&text[..end], &text[end + 1..]))
 }
 
-/// Names the parameter that makes `text` unreadable.
+/// Returns an error naming the parameter that is not UTF-8.
 fn not_utf8(text: &[u8]) -> ApiError {
     let mut pieces = text.split(|byte| *byte == b'&');
     let piece = pieces.find(|piece| std::str::from_utf8(piece).is_err()).unwrap_or_default();
@@ -188,8 +189,8 @@ fn not_utf8(text: &[u8]) -> ApiError {
     ApiError::not_utf8(&String::from_utf8_lossy(name))
 }
 
-/// None for what is not UTF-8 once it is decoded. Copies what lies between two encoded bytes as a whole, where the library goes
-/// letter by letter: every grouped name has two, and a configuration is a hundred thousand letters.
+/// Percent-decodes `text`, or returns `None` if the result is not UTF-8. Unlike the library, it copies whole
+/// runs between escapes: every grouped name has two escapes, and content can have 100,000 characters.
 fn decode(text: &str) -> Option<Cow<'_, str>> {
     let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
     let (mut rest, mut decoded) = (text.as_bytes(), Vec::with_capacity(text.len()));
@@ -218,7 +219,7 @@ fn parse<T: FromStr>(text: &str) -> Result<T, ApiError> {
     text.parse().map_err(|_| ApiError::not_a_number(text))
 }
 
-/// How truth values are written.
+/// Accepted spellings of booleans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spelling {
     /// v1: `true t yes y on` in any case are true, everything else is false. Source: Nacos `ConvertUtils`.
@@ -228,10 +229,10 @@ pub enum Spelling {
 }
 
 impl Spelling {
-    /// Parses a truth value.
+    /// Parses a boolean.
     ///
     /// # Errors
-    /// 400 for a word that this spelling does not know.
+    /// Returns 400 if `text` is invalid in this syntax.
     pub fn read(self, text: &str) -> Result<bool, ApiError> {
         let is = |words: &[&str]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
         match self {
@@ -243,7 +244,7 @@ impl Spelling {
     }
 }
 
-/// Only the text `true`, in any case. Source: Java `Boolean.parseBoolean`.
+/// Returns whether `text` is `true`, ignoring case. Source: Java `Boolean.parseBoolean`.
 pub fn is_true(text: &str) -> bool {
     text.eq_ignore_ascii_case("true")
 }
@@ -295,7 +296,7 @@ mod tests {
                 text.check_charset(charset)
                     .unwrap_err()
                     .text()
-                    .starts_with("Param 'a' has characters beyond ASCII")
+                    .starts_with("Param 'a' has non-ASCII characters")
             );
         }
     }
@@ -303,7 +304,7 @@ mod tests {
     #[test]
     fn text_that_is_not_utf8_is_refused_by_name() {
         let refused = |query, form| Params::parse(query, form).unwrap_err().text().into_owned();
-        let says = "Param 'owner' is not UTF-8 text, and nothing else is read: send it in UTF-8.";
+        let says = "Param 'owner' is not UTF-8 text: send it in UTF-8.";
         assert_eq!(refused(None, b"a=1&owner=\xD5\xC5\xC8\xFD"), says);
         assert_eq!(refused(Some("a=1&owner=%D5%C5"), b""), says);
         assert!(refused(None, b"\xD5\xC5=1").starts_with("Param '\u{fffd}"));

@@ -1,4 +1,4 @@
-//! Who changed what.
+//! Audit logging of HTTP requests.
 
 use super::reply::Answer;
 use crate::access::{Everybody, Guard};
@@ -8,10 +8,10 @@ use muster_core::access::Who;
 #[derive(Clone, Copy, Debug)]
 pub struct Unchanged;
 
-/// Knows who may do what, and writes down who did.
+/// An authenticator that also writes the audit log.
 pub trait Recorder: Guard {
-    /// Answers a request, and records what that changes as done by `who`, from that address. `what` was asked, for changes that
-    /// are in no row.
+    /// Runs `future` and attributes its changes to the given principal and address. The description is logged
+    /// for changes that touch no row.
     fn record<'a>(&'a self, _who: &Who, _from: String, _what: String, answer: Answer<'a>) -> Answer<'a> {
         answer
     }

@@ -1,4 +1,4 @@
-//! Replies: a body of few pieces, and the envelopes around data.
+//! HTTP responses, their bodies and JSON envelopes.
 
 use super::codes::{self, Code};
 use super::error::{ApiError, Dialect, Kind};
@@ -13,11 +13,11 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// An answered request.
+/// An HTTP response.
 pub type Reply = Response<Body>;
-/// What a handler answers.
+/// Result of a handler.
 pub type Outcome = Result<Reply, ApiError>;
-/// What an asynchronous handler answers.
+/// Future returned by an async handler.
 pub type Answer<'a> = Pin<Box<dyn Future<Output = Outcome> + Send + 'a>>;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain;charset=UTF-8");
@@ -25,29 +25,30 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json;charset=UTF
 const BYTES: HeaderValue = HeaderValue::from_static("application/octet-stream;charset=UTF-8");
 const JSON_LINES: HeaderValue = HeaderValue::from_static("application/x-ndjson");
 
-/// Bodies up to this size are copied together, in bytes. Past it another piece of the one vectored write costs
-/// less than the allocation of a large buffer.
+/// Bodies up to this size are copied into one buffer. Above it, another slice in the vectored write is
+/// cheaper than a large allocation.
 const CONTIGUOUS: usize = 1024;
 
-/// What a reply says. Boxed: a reply is moved a dozen times on its way, and so it is short enough for that to take no call.
+/// A response body. Boxed, because a response is moved a dozen times and should be small enough to move
+/// without `memcpy`.
 #[derive(Debug, Default)]
 pub struct Body(Option<Box<Content>>);
 
 #[derive(Debug)]
 enum Content {
-    /// up to three, so that a long cached list goes out behind a fresh head without being copied
+    /// Up to three chunks, so that a large cached list can follow a fresh head without being copied.
     Pieces([Bytes; 3]),
-    /// made while it is sent
+    /// Produced while it is sent.
     Stream(Stream),
 }
 
 impl Body {
-    /// A body of one piece.
+    /// Creates a body of one chunk.
     pub fn of(bytes: impl Into<Bytes>) -> Self {
         Self(Some(Box::new(Content::Pieces([bytes.into(), Bytes::new(), Bytes::new()]))))
     }
 
-    /// `head`, `middle` and `tail`, in one piece when they are short.
+    /// Creates a body from three parts, which are merged if they are small.
     pub fn parts(mut head: Vec<u8>, middle: Bytes, tail: &'static [u8]) -> Self {
         if head.len() + middle.len() > CONTIGUOUS {
             return Self(Some(Box::new(Content::Pieces([head.into(), middle, Bytes::from_static(tail)]))));
@@ -58,19 +59,20 @@ impl Body {
         Self::of(head)
     }
 
-    /// A body that is made while it is sent.
+    /// Creates a streamed body.
     pub(super) fn streamed(stream: Stream) -> Self {
         Self(Some(Box::new(Content::Stream(stream))))
     }
 
-    /// Keeps what `open` answers until the body was sent; does not ask when the body is there as a whole.
+    /// Holds the result of `make_guard` until a streamed body has been sent. Does not call it for other
+    /// bodies.
     pub(super) fn keep<T: Send + 'static>(&mut self, open: impl FnOnce() -> T) {
         if let Some(Content::Stream(stream)) = self.0.as_deref_mut() {
             stream.keep(open());
         }
     }
 
-    /// Bytes that are not sent yet, where that is known.
+    /// Returns the number of unsent bytes, if known.
     fn left(&self) -> Option<u64> {
         match self.0.as_deref() {
             Some(Content::Pieces(pieces)) => Some(pieces.iter().map(|piece| piece.len() as u64).sum()),
@@ -114,41 +116,41 @@ fn reply(status: StatusCode, kind: HeaderValue, body: Body) -> Reply {
     reply
 }
 
-/// Plain text.
+/// Responds with plain text.
 pub fn text(status: StatusCode, text: impl Into<Bytes>) -> Reply {
     reply(status, TEXT, Body::of(text))
 }
 
-/// Exactly `ok`: clients compare the whole body.
+/// Responds with exactly `ok`. Clients compare the whole body.
 pub fn ok() -> Reply {
     text(StatusCode::OK, Bytes::from_static(b"ok"))
 }
 
-/// A status without a body.
+/// Responds with a status and no body.
 pub fn empty(status: StatusCode) -> Reply {
     let mut reply = Response::new(Body::default());
     *reply.status_mut() = status;
     reply
 }
 
-/// JSON that `write` makes while it is sent, on a thread that may wait. It is dropped when all was written, when the client has
-/// gone, or has read nothing for a minute.
+/// Streams the JSON that `write` produces on a blocking thread. `write` is dropped when it finishes, when the
+/// client disconnects, or after the client has read nothing for a minute.
 pub fn json_while_sent(write: impl FnOnce(&mut Source) -> serde_json::Result<()> + Send + 'static) -> Reply {
     let (mut source, stream) = stream();
     tokio::task::spawn_blocking(move || {
         if let Err(error) = write(&mut source).map_err(io::Error::from).and_then(|()| source.finish()) {
-            tracing::debug!(%error, "an answer was not sent to its end");
+            tracing::debug!(%error, "failed to send a complete response");
         }
     });
     reply(StatusCode::OK, JSON, Body::streamed(stream))
 }
 
-/// JSON, one value a line, that is made while it is sent.
+/// Streams newline-delimited JSON.
 pub fn json_lines(stream: Stream) -> Reply {
     reply(StatusCode::OK, JSON_LINES, Body::streamed(stream))
 }
 
-/// A file of this name that is made while it is sent. The name has no quotes in it.
+/// Streams a file download. `name` must not contain quotes.
 pub fn attachment(name: &str, stream: Stream) -> Reply {
     let mut reply = reply(StatusCode::OK, BYTES, Body::streamed(stream));
     if let Ok(value) = HeaderValue::try_from(format!("attachment;filename={name}")) {
@@ -157,38 +159,38 @@ pub fn attachment(name: &str, stream: Stream) -> Reply {
     reply
 }
 
-/// JSON that is already encoded.
+/// Responds with pre-encoded JSON.
 pub fn json_body(body: Body) -> Reply {
     reply(StatusCode::OK, JSON, body)
 }
 
-/// `value` as JSON.
+/// Responds with `value` as JSON.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded.
+/// Returns 500 if serialization fails.
 pub fn json<T: Serialize + ?Sized>(value: &T) -> Result<Reply, ApiError> {
     json_with(StatusCode::OK, value)
 }
 
-/// `frame` as JSON, with `value`, which is JSON and is not copied, in the place of the empty text of `field`.
+/// Responds with `frame`, splicing the JSON `value` into the empty string `field` without copying it.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded, or has no such field.
+/// Returns 500 if serialization fails or there is no such field.
 pub fn json_around(frame: &impl Serialize, field: &str, value: Bytes) -> Result<Reply, ApiError> {
     let pieces = around(frame, field, value).map_err(|error| ApiError::fault(&error))?;
     Ok(json_body(Body(Some(Box::new(Content::Pieces(pieces))))))
 }
 
-/// `value` as JSON, under `status`.
+/// Responds with `status` and `value` as JSON.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded.
+/// Returns 500 if serialization fails.
 pub fn json_with<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Result<Reply, ApiError> {
     let bytes = serde_json::to_vec(value).map_err(|error| ApiError::fault(&error))?;
     Ok(reply(status, JSON, Body::of(bytes)))
 }
 
-/// What Nacos's container answers, whatever is asked. Source: Spring Boot's `DefaultErrorAttributes`.
+/// The error body of Nacos's servlet container. Source: Spring Boot's `DefaultErrorAttributes`.
 #[derive(Serialize)]
 struct Refusal<'a> {
     status: u16,
@@ -197,7 +199,7 @@ struct Refusal<'a> {
     path: &'a str,
 }
 
-/// A refusal of the request to `path` before anything was looked at (A-016).
+/// Rejects a request in the container's format, which precedes any handler (A-016).
 pub fn refusal(status: StatusCode, message: &str, path: &str) -> Reply {
     let error = status.canonical_reason().unwrap_or_default();
     let body = Refusal { status: status.as_u16(), error, message, path };
@@ -212,23 +214,23 @@ struct Envelope<'a, T> {
     data: T,
 }
 
-/// What [`data`] encodes.
+/// Wraps `data` in the success envelope of v2 and v3.
 pub fn enveloped(data: impl Serialize) -> impl Serialize {
     Envelope { code: codes::SUCCESS.number, message: codes::SUCCESS.message, data }
 }
 
-/// `data` in the envelope of v2 and v3.
+/// Responds with `data` in the envelope of v2 and v3.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded.
+/// Returns 500 if serialization fails.
 pub fn data<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
     json(&enveloped(data))
 }
 
-/// The envelope of v2 and v3 with everything given.
+/// Responds with the envelope of v2 and v3, with an explicit status, code and message.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded.
+/// Returns 500 if serialization fails.
 pub fn result<T: Serialize + ?Sized>(
     status: StatusCode,
     code: Code,
@@ -238,15 +240,15 @@ pub fn result<T: Serialize + ?Sized>(
     json_with(status, &Envelope { code: code.number, message, data })
 }
 
-/// The data `"ok"` in the envelope of v2 and v3, without encoding anything.
+/// Responds with the pre-encoded data `"ok"` in the envelope of v2 and v3.
 pub fn data_ok() -> Reply {
     json_body(Body::of(Bytes::from_static(br#"{"code":0,"message":"success","data":"ok"}"#)))
 }
 
-/// What stands before encoded data in the envelope of v2 and v3; `}` ends it.
+/// The envelope of v2 and v3 up to its data. Close it with `}`.
 pub const DATA: &[u8] = br#"{"code":0,"message":"success","data":"#;
 
-/// The envelope of v1's core and console: `code` is 200 when all is well.
+/// The envelope of the v1 core and console APIs. `code` is 200 on success.
 #[derive(Serialize)]
 struct RestResult<'a, T: ?Sized> {
     code: u16,
@@ -254,24 +256,24 @@ struct RestResult<'a, T: ?Sized> {
     data: Option<&'a T>,
 }
 
-/// `data` in the envelope of v1's core and console.
+/// Responds with `data` in the envelope of the v1 core and console APIs.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded.
+/// Returns 500 if serialization fails.
 pub fn rest<T: Serialize + ?Sized>(data: &T) -> Result<Reply, ApiError> {
     json(&RestResult { code: 200, message: None, data: Some(data) })
 }
 
-/// A failure in the envelope of v1's core and console, under HTTP status 200 as Nacos sends it.
+/// Responds with a failure in the envelope of the v1 core and console APIs, with HTTP status 200 as in Nacos.
 ///
 /// # Errors
-/// [`ApiError`] (500) when it cannot be encoded.
+/// Returns 500 if serialization fails.
 pub fn rest_failed(code: u16, message: &str) -> Result<Reply, ApiError> {
     json(&RestResult::<()> { code, message: Some(message), data: None })
 }
 
 impl ApiError {
-    /// The reply in `dialect`.
+    /// Renders the response in `format`.
     pub fn render(&self, dialect: Dialect) -> Reply {
         let encoded = match dialect {
             Dialect::Text => Ok(self.as_text()),

@@ -1,4 +1,4 @@
-//! Which handler answers a method and path.
+//! Maps methods and paths to handlers.
 
 pub use super::catalog::{Answered, CLASSES, RouteCatalog, Version};
 pub use super::reply::{Answer, Outcome};
@@ -16,34 +16,34 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A reply that comes when something has happened.
+/// The future response of a long poll.
 pub type Hold = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
-/// A handler, for routes that work on `S`.
+/// A handler for routes with state `S`.
 pub enum Run<S> {
-    /// Reads what is published; never waits.
+    /// Reads a published snapshot and never waits.
     Now(fn(&Call<'_, S>) -> Outcome),
-    /// Answers at once where nothing has to be waited for; none where the second has to ask as if by [`Run::Later`].
+    /// Tries the first function, and falls back to the async second one if it returns `None`.
     Soon(fn(&Call<'_, S>) -> Option<Outcome>, for<'a> fn(Call<'a, S>) -> Answer<'a>),
-    /// Asks a loop, a plugin or the store. See [`later!`](crate::later).
+    /// Waits for an event loop, a plugin or the store. See [`later!`](crate::later).
     Later(for<'a> fn(Call<'a, S>) -> Answer<'a>),
-    /// Waits for something to happen, for as long as it has bounded itself. It takes along what it needs: the request and its
-    /// buffers are given back meanwhile.
+    /// Waits for an event, with its own timeout. The future owns its data, so the request's buffers are
+    /// released meanwhile.
     Held(fn(&Call<'_, S>) -> Result<Hold, ApiError>),
 }
 
-/// What a handler does with a request.
+/// The result of invoking a handler.
 pub(super) enum Running<'a> {
     Done(Outcome),
     Later(Answer<'a>),
     Held(Result<Hold, ApiError>),
 }
 
-/// A handler with the state that it works on.
+/// A handler bound to its state.
 pub(super) trait Handler: Send + Sync {
-    /// Whether it never answers at once.
+    /// Returns whether it has no synchronous path.
     fn waits(&self) -> bool;
-    /// The answer, where nothing has to be waited for.
+    /// Runs the synchronous path, if possible.
     fn at_once(&self, asked: &Asked<'_>) -> Option<Outcome>;
     fn run<'a>(&'a self, asked: &'a Asked<'a>) -> Running<'a>;
 }
@@ -81,7 +81,7 @@ impl<S: Send + Sync + 'static> Handler for Bound<S> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Methods(u8);
 
-/// `GET`, and `HEAD` with it
+/// `GET` and `HEAD`
 pub const GET: Methods = Methods(1);
 /// `POST`
 pub const POST: Methods = Methods(2);
@@ -91,7 +91,7 @@ pub const PUT: Methods = Methods(4);
 pub const DELETE: Methods = Methods(8);
 /// `PATCH`
 pub const PATCH: Methods = Methods(16);
-/// all of them
+/// All methods above.
 pub const ANY: Methods = Methods(31);
 
 impl Methods {
@@ -107,7 +107,7 @@ impl Methods {
         self.0 & one.0 != 0
     }
 
-    /// As metrics call it.
+    /// Returns the metric label.
     fn word(self) -> &'static str {
         match self {
             GET => "GET",
@@ -120,92 +120,88 @@ impl Methods {
     }
 }
 
-/// How requests went, by class of status.
+/// Response statistics by status class.
 #[derive(Debug, Default)]
 pub struct Answers(Tally<{ CLASSES.len() }>);
 
 impl Answers {
-    /// One more answer.
+    /// Records a response.
     pub fn count(&self, status: StatusCode, took: Duration) {
         self.0.add(usize::from(status.as_u16() / 100).saturating_sub(2), took);
     }
 }
 
-/// Which setting switches an old API off. Source: Nacos 3 `ApiCompatibilityFilter`.
+/// The setting that disables a legacy API. Source: Nacos 3 `ApiCompatibilityFilter`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gate {
-    /// never switched off
+    /// Cannot be disabled.
     Open,
-    /// what SDKs call
+    /// APIs for SDKs.
     Client,
-    /// what operators call
+    /// APIs for operators.
     Admin,
-    /// what the console calls
+    /// APIs for the console.
     Console,
 }
 
-/// What a group of routes has in common.
+/// Properties shared by a group of routes.
 #[derive(Clone, Copy, Debug)]
 pub struct Family {
-    /// generation
+    /// The API version.
     pub version: Version,
-    /// how errors are said
+    /// How errors are rendered.
     pub dialect: Dialect,
-    /// what switches it off
+    /// The setting that disables the routes.
     pub gate: Gate,
-    /// what replaces it when it is off
+    /// The path to suggest when they are disabled.
     pub instead: &'static str,
-    /// whether the charset that is named for a body counts: the SDK for Node always names GBK with configurations, and sends
-    /// UTF-8 (C-024)
+    /// Whether the body's declared charset is checked. The Node SDK always declares GBK for configurations
+    /// but sends UTF-8 (C-024).
     pub charset: bool,
-    /// whether a form may hold a file; elsewhere it is refused, with the field that it should be
+    /// Whether a form may contain a file. Otherwise a file is rejected with a hint to send it as a field.
     pub file: bool,
 }
 
 impl Family {
-    /// Routes of a generation that say errors in this dialect, and which nothing switches off.
+    /// Creates a family that cannot be disabled.
     pub const fn new(version: Version, dialect: Dialect) -> Self {
         Self { version, dialect, gate: Gate::Open, instead: "", charset: true, file: false }
     }
 
-    /// The same family, whatever charset is named for a body.
+    /// Ignores the body's declared charset.
     pub const fn in_any_charset(self) -> Self {
         Self { charset: false, ..self }
     }
 
-    /// The same family, whose forms may hold a file.
+    /// Allows a file in forms.
     pub const fn with_file(self) -> Self {
         Self { file: true, ..self }
     }
 
-    /// The same family behind another gate.
+    /// Sets the setting that disables the routes, and their replacement.
     pub const fn behind(self, gate: Gate, instead: &'static str) -> Self {
         Self { gate, instead, ..self }
     }
 
-    /// The same family with errors in another dialect.
+    /// Sets the error format.
     pub const fn saying(self, dialect: Dialect) -> Self {
         Self { dialect, ..self }
     }
 }
 
-/// One line of the table.
+/// An entry of the routing table.
 pub(super) struct Route {
     path: String,
     methods: Methods,
-    /// what whoever asks has to be allowed
     pub right: Right,
-    /// whether people ask it, so that what it changes is recorded; what clients do all day is not
+    /// Whether changes go to the audit log. Routine client traffic does not.
     pub recorded: bool,
-    /// whether it is refused until the durable data are loaded; see [`Table::serve_without_data`]
+    /// Whether it is rejected until the durable data are loaded; see [`Table::serve_without_data`].
     pub needs_data: bool,
-    /// what it shares with others
     pub family: Family,
-    /// what answers
     pub(super) handler: Box<dyn Handler>,
-    /// how often one address may ask it
+    /// Per-address rate limits.
     pub(super) paces: Box<[Arc<Pace>]>,
-    /// how that went
     pub answers: Answers,
 }
 
@@ -214,12 +210,12 @@ pub(super) struct Route {
 pub struct Table(Vec<Route>);
 
 impl Table {
-    /// Routes that work on `state` and need a right to `thing`.
+    /// Returns a builder for routes that use `state` and require a permission on `resource_kind`.
     pub fn of<S>(&mut self, state: &Arc<S>, thing: Thing) -> Routes<'_, S> {
         Routes { table: self, state: state.clone(), thing }
     }
 
-    /// Exempts the routes that `is_exempt` selects, by method, path and right, from the refusal of all requests while the durable
+    /// Serves the routes that `is_exempt` selects, by method, path and requirement, even while the durable
     /// data are not loaded.
     pub fn serve_without_data(&mut self, is_exempt: impl Fn(&str, &str, Right) -> bool) {
         for route in &mut self.0 {
@@ -227,7 +223,7 @@ impl Table {
         }
     }
 
-    /// The finished table, whose routes are asked no more often than that.
+    /// Builds the router and applies the rate limits.
     pub fn build(mut self, paces: &Paces) -> Router {
         for route in &mut self.0 {
             let one = format!("{} {}", route.methods.word(), route.path);
@@ -244,7 +240,7 @@ impl Table {
     }
 }
 
-/// Where a family of routes is declared: each says which right it needs by the function that adds it.
+/// Registers routes. The method used determines the required permission.
 pub struct Routes<'t, S> {
     table: &'t mut Table,
     state: Arc<S>,
@@ -252,27 +248,27 @@ pub struct Routes<'t, S> {
 }
 
 impl<S: Send + Sync + 'static> Routes<'_, S> {
-    /// More routes on the same state, which need a right to something else.
+    /// Returns a builder with the same state for another kind of resource.
     pub fn on(&mut self, thing: Thing) -> Routes<'_, S> {
         Routes { table: self.table, state: self.state.clone(), thing }
     }
 
-    /// A handler for `methods` of `path` that changes nothing. A path that ends with `/*` is found by its beginning.
+    /// Adds a route that requires read permission. A path ending in `/*` matches by prefix.
     pub fn read(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
         self.add(Right::To(Action::Read, self.thing), family, methods, path.into(), run);
     }
 
-    /// One that changes something.
+    /// Adds a route that requires write permission.
     pub fn write(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
         self.add(Right::To(Action::Write, self.thing), family, methods, path.into(), run);
     }
 
-    /// One that anybody may ask.
+    /// Adds a route that requires no authentication.
     pub fn open(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
         self.add(Right::Open, family, methods, path.into(), run);
     }
 
-    /// One that anybody may ask who has shown who he is.
+    /// Adds a route for any authenticated caller.
     pub fn signed_in(&mut self, family: Family, methods: Methods, path: impl Into<String>, run: Run<S>) {
         self.add(Right::SignedIn, family, methods, path.into(), run);
     }
@@ -299,27 +295,24 @@ impl<S: Send + Sync + 'static> Routes<'_, S> {
 /// The finished table, sorted by path.
 pub struct Router {
     routes: Vec<Arc<Route>>,
-    /// where those of a path are; no client adds one, so the quickest hash will do
+    /// Range of the routes of each path. Clients cannot add keys, so a fast hash is safe.
     by_path: HashMap<String, Range<usize>, foldhash::fast::FixedState>,
-    /// those that are found by the beginning of a path
     beginnings: Vec<Arc<Route>>,
-    /// requests that no route took
+    /// Statistics of requests that matched no route.
     pub unmatched: Answers,
 }
 
-/// What a look into the table finds.
+/// Result of a route lookup.
 #[derive(Clone, Copy)]
 pub(super) enum Found<'a> {
-    /// the route
     Route(&'a Arc<Route>),
-    /// the path, but not for this method
+    /// The path exists, but not for this method.
     OtherMethod(Family),
-    /// nothing
     Nothing,
 }
 
 impl Router {
-    /// The route for `method` and `path`; one slash at the end does not matter.
+    /// Finds the route for `method` and `path`, ignoring one trailing slash.
     pub(super) fn find(&self, method: &Method, path: &str) -> Found<'_> {
         match self.find_exact(method, path) {
             Found::Nothing => self.find_beginning(method, path),
@@ -334,7 +327,7 @@ impl Router {
         allowed.map(Method::as_str).collect::<Vec<_>>().join(", ").try_into().ok()
     }
 
-    /// The few routes that are found by the beginning of a path.
+    /// Searches the few prefix routes linearly.
     fn find_beginning(&self, method: &Method, path: &str) -> Found<'_> {
         let begins =
             |route: &&Arc<Route>| route.path.strip_suffix('*').is_some_and(|start| path.starts_with(start));
@@ -353,12 +346,12 @@ impl Router {
         same.find(|route| route.methods.has(method)).map_or(Found::OtherMethod(family), Found::Route)
     }
 
-    /// Every route, with the methods that it takes and the right that it needs.
+    /// Returns the methods, path and required permission of every route.
     pub fn declared(&self) -> impl Iterator<Item = (&'static str, &str, Right)> {
         self.routes.iter().map(|route| (route.methods.word(), &*route.path, route.right))
     }
 
-    /// How requests went, by route; routes that nobody asked are left out.
+    /// Returns statistics by route, omitting unused routes.
     pub fn answered(&self) -> impl Iterator<Item = Answered<'_>> {
         let all = self.routes.iter().map(|route| (route.methods.word(), &*route.path, &route.answers));
         let all = all.chain([("ANY", "unmatched", &self.unmatched)]);

@@ -1,4 +1,4 @@
-//! The accept loop: connections in, requests to the front end, everything bounded, drained at the end.
+//! The HTTP accept loop, with connection limits, timeouts and graceful shutdown.
 
 use super::admission::{Activity, Admission, Permit};
 use super::client_address::mark_as_relayed;
@@ -28,22 +28,21 @@ use tokio_util::sync::CancellationToken;
 
 /// Pause after a failed `accept`, which is nearly always a shortage of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long a connection may be quiet between two requests, at least. Clients that poll every 10 s or beat every
-/// 5 s, or back off to 60 s, must not find their connection closed as they use it.
+/// Minimum keep-alive time between requests. It must outlast clients that poll every 10 s, send heartbeats
+/// every 5 s or back off to 60 s.
 const IDLE: Duration = Duration::from_secs(75);
-/// Time for a client to agree on TLS.
 const HANDSHAKE: Duration = Duration::from_secs(10);
-/// Requests at a time on one HTTP/2 connection.
+/// Maximum number of concurrent requests per HTTP/2 connection.
 const STREAMS: u32 = 256;
 /// Maximum size of an HTTP/1 request line with its headers, in bytes. A larger one gets 431.
 const MAX_HEAD_BYTES: usize = 128 << 10;
 /// Maximum size of the headers of an HTTP/2 request, in bytes.
 const MAX_HTTP2_HEADER_BYTES: u32 = 16 << 10;
 
-/// Serves until `stop`; then open requests have the grace of the settings to finish.
+/// Serves until `stop` is cancelled, then gives open requests the shutdown timeout to finish.
 ///
 /// # Errors
-/// None; the type is that of a task.
+/// Never fails; the return type is that of a task.
 pub async fn serve(
     listener: TcpListener,
     front: Front,
@@ -65,7 +64,7 @@ pub async fn serve(
                     connections.spawn(connection(shared.clone(), accepted, tls.clone(), stop.clone()));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept connections");
+                    tracing::warn!(%error, "failed to accept an HTTP connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -76,7 +75,7 @@ pub async fn serve(
     Ok(())
 }
 
-/// Idle connections end at once, others with their request; what is still open after `grace` is cut.
+/// Waits for connections to finish their requests, and aborts the rest after `shutdown_timeout`.
 async fn drain(mut connections: JoinSet<()>, grace: Duration) {
     let ended = async {
         while let Some(ended) = connections.join_next().await {
@@ -84,20 +83,21 @@ async fn drain(mut connections: JoinSet<()>, grace: Duration) {
         }
     };
     if tokio::time::timeout(grace, ended).await.is_err() {
-        tracing::warn!(connections = connections.len(), "requests were still open when the grace was over");
+        tracing::warn!(connections = connections.len(), "shutdown timeout expired; aborting open requests");
         connections.shutdown().await;
     }
 }
 
 fn report(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
-        tracing::error!(%error, "a connection ended in a fault of this node");
+        tracing::error!(%error, "HTTP connection task failed");
     }
 }
 
 fn builder(head_timeout: Duration) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
-    // A timer for every head would cost more than parsing it: `quiet` looks at whole connections instead.
+    // A timer per request head would cost more than parsing it. `wait_until_idle` times whole connections
+    // instead.
     builder.http1().header_read_timeout(None::<Duration>).max_buf_size(MAX_HEAD_BYTES);
     builder
         .http2()
@@ -127,7 +127,7 @@ struct Link {
     is_from_self: bool,
 }
 
-/// A request that is not answered, or whose answer is still being made.
+/// Marks a request as in flight until its response is complete.
 struct Open(Arc<Activity>);
 
 impl Open {
@@ -144,16 +144,16 @@ impl Drop for Open {
     }
 }
 
-/// How long a connection may be without a request.
+/// How long a connection may go without a request.
 #[derive(Clone, Copy)]
 struct Patience {
-    /// from the first byte to the end of the first head
+    /// From the first byte to the end of the first request head.
     head: Duration,
-    /// later, at least; at most twice that
+    /// Between later requests. The effective timeout is up to twice as long.
     idle: Duration,
 }
 
-/// Ends when the node stops, or when a connection had no request for as long as `patience` allows.
+/// Completes on shutdown, or when the connection has been idle for longer than `timeouts` allows.
 async fn quiet(activity: Arc<Activity>, stop: CancellationToken, patience: Patience) {
     let (mut before, mut period) = (Some(0), patience.head);
     loop {
@@ -171,10 +171,10 @@ async fn quiet(activity: Arc<Activity>, stop: CancellationToken, patience: Patie
     }
 }
 
-/// What all connections share.
+/// State shared by all connections.
 type Shared = Arc<(Front, Builder<TokioExecutor>)>;
 
-/// A reply, or a request that waits for something.
+/// An immediate or pending response.
 type Responding = Either<Ready<Result<Reply, Infallible>>, BoxFuture<'static, Result<Reply, Infallible>>>;
 
 fn respond(shared: &Shared, link: &Link, mut request: Request<Incoming>) -> Responding {
@@ -213,12 +213,12 @@ fn respond(shared: &Shared, link: &Link, mut request: Request<Incoming>) -> Resp
 async fn connection(shared: Shared, accepted: Accepted, tls: CurrentTls, stop: CancellationToken) {
     let Accepted { stream, peer, permit } = accepted;
     if let Err(error) = stream.set_nodelay(true) {
-        // The peer has gone already; reading will tell.
-        tracing::debug!(%peer, %error, "cannot set TCP_NODELAY");
+        // The peer has already disconnected, which the first read will report.
+        tracing::debug!(%peer, %error, "failed to set TCP_NODELAY");
     }
     let evicted = &permit.activity.evicted;
     let mut first_byte = [0];
-    // A connection that never says anything has no head whose time could run out.
+    // A connection that never sends anything would not reach the head timeout.
     let spoke = tokio::select! {
         peeked = tokio::time::timeout(shared.0.settings.limits.head, stream.peek(&mut first_byte)) => {
             matches!(peeked, Ok(Ok(1)))
@@ -249,11 +249,11 @@ async fn negotiate(shared: Shared, stream: TcpStream, link: Link, tls: CurrentTl
     match opened.unwrap_or_else(|late| Err(late.into())) {
         Ok(Opened::Plain(stream)) => requests(shared, stream, link, stop).await,
         Ok(Opened::Encrypted(stream)) => Box::pin(requests(shared, stream, link, stop)).await,
-        Err(error) => tracing::debug!(%peer, %error, "no TLS"),
+        Err(error) => tracing::debug!(%peer, %error, "TLS handshake failed"),
     }
 }
 
-/// Answers what comes over a transport, until it ends.
+/// Serves the requests of a connection until it closes.
 async fn requests<I>(shared: Shared, io: I, link: Link, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -269,12 +269,12 @@ where
         served = serving.as_mut() => served,
         () = quiet(activity, stop, patience) => {
             serving.as_mut().graceful_shutdown();
-            // Long enough for a reply that is on its way; a head that never ends is cut off here.
+            // Lets an in-flight response finish, and cuts off an incomplete request head.
             tokio::time::timeout(limits.grace, serving).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = served {
-        tracing::debug!(%peer, error, "connection broke");
+        tracing::debug!(%peer, error, "connection failed");
     }
 }
 

@@ -11,15 +11,15 @@ use std::time::Duration;
 /// Settings of the HTTP front end.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// in front of every path: empty, or begins with `/` and does not end with it
+    /// Prefix of every path. Either empty, or starts with `/` and does not end with it.
     pub context_path: String,
-    /// paths that are also found without it
+    /// Paths that are also served without the context path.
     pub bare: &'static [&'static str],
-    /// whose word on the address of a client is taken
+    /// Proxies trusted to report the client's address.
     pub proxies: Targets,
-    /// bounds of connections and requests
+    /// Limits on connections and requests.
     pub limits: Limits,
-    /// which old APIs answer
+    /// Which legacy APIs are enabled.
     pub compatibility: Compatibility,
 }
 
@@ -35,20 +35,20 @@ impl Default for Settings {
     }
 }
 
-/// Bounds of connections and requests.
+/// Limits on connections and requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// largest request body, bytes
+    /// Maximum size of a request body.
     pub body: usize,
-    /// connections at a time; beyond that, the address with the most gives one up
+    /// Connections at a time; beyond that, the address with the most gives one up.
     pub connections: usize,
-    /// time for a new connection to say something; a later request has as long as a connection may idle
+    /// Timeout for the first request head of a connection. Later requests have the idle timeout.
     pub head: Duration,
-    /// time for a request from its head to its answer
+    /// Timeout from a request's head to its response.
     pub request: Duration,
-    /// the same of one that brings a file, in which there may be very many configurations
+    /// Replaces the request timeout for file uploads, which may contain many configurations.
     pub file: Duration,
-    /// time for open requests to finish after a stop
+    /// Time for open requests to finish on shutdown.
     pub grace: Duration,
 }
 
@@ -65,14 +65,15 @@ impl Default for Limits {
     }
 }
 
-/// Which old APIs answer. Source: Nacos 3 `nacos.core.api.compatibility.*`; Muster keeps all of them on.
+/// Which legacy APIs are enabled. Source: Nacos 3 `nacos.core.api.compatibility.*`; Muster enables all by
+/// default.
 #[derive(Clone, Copy, Debug)]
 pub struct Compatibility {
-    /// v1 and v2 APIs that SDKs use
+    /// The v1 and v2 APIs for SDKs.
     pub client: bool,
-    /// v1 and v2 APIs that operators use
+    /// The v1 and v2 APIs for operators.
     pub admin: bool,
-    /// APIs of the old console
+    /// The APIs of the old console.
     pub console: bool,
 }
 
@@ -83,7 +84,7 @@ impl Default for Compatibility {
 }
 
 impl Compatibility {
-    /// The answer of an old API that the settings switch off (N190).
+    /// Returns the error response if the settings disable this API (N190).
     pub(super) fn refusal(self, family: &Family) -> Option<Reply> {
         let (open, key) = match family.gate {
             Gate::Open => return None,

@@ -1,4 +1,4 @@
-//! Bodies that are made while they are sent: written by a thread that may wait, read by the connection.
+//! Streamed response bodies, written by a blocking thread and read by the connection.
 //!
 //! A body is complete only after [`Source::finish`]. If the writer fails, panics or gives up, the body ends with an error: HTTP/1.1
 //! closes the connection without the last chunk, and HTTP/2 resets the stream.
@@ -12,11 +12,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-/// Bytes that are handed over together.
 const PIECE: usize = 64 << 10;
-/// Pieces that may wait for the connection; then the writer waits.
+/// When this many chunks are pending, the writer blocks.
 const WAITING: usize = 4;
-/// How long a reader may take nothing. What it reads is held for as long.
+/// Maximum time for which a reader may read nothing. The writer's data stay in memory meanwhile.
 const STALLED: Duration = Duration::from_secs(60);
 
 /// The writer of a response body stopped before the end.
@@ -24,19 +23,19 @@ const STALLED: Duration = Duration::from_secs(60);
 #[error("the response was aborted before its end")]
 pub struct Aborted;
 
-/// The end of the connection.
+/// The reading end of a streamed body.
 pub struct Stream {
     pieces: mpsc::Receiver<Bytes>,
     finished: oneshot::Receiver<()>,
-    /// how the body ended, once all pieces are taken
+    /// How the body ended, once all chunks are read.
     end: Option<Result<(), Aborted>>,
-    /// dropped when all was sent, or nobody wants it any more
+    /// Dropped when the body has been sent or is abandoned.
     open: Option<Box<dyn Send>>,
 }
 
 impl fmt::Debug for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Stream").finish_non_exhaustive()
+        f.debug_struct("BodyStream").finish_non_exhaustive()
     }
 }
 
@@ -64,7 +63,7 @@ impl Stream {
     }
 }
 
-/// The end of the writer, which has to be on a thread that may wait. Dropping it without [`Source::finish`] aborts the body.
+/// The writing end, for use on a blocking thread. Dropping it without [`Source::finish`] aborts the body.
 #[derive(Debug)]
 pub struct Source {
     pieces: mpsc::Sender<Bytes>,
@@ -73,7 +72,7 @@ pub struct Source {
     runtime: Handle,
 }
 
-/// Both ends. To be called within the runtime.
+/// Creates both ends of a streamed body. Must be called within a Tokio runtime.
 pub fn stream() -> (Source, Stream) {
     let (sender, pieces) = mpsc::channel(WAITING);
     let (finish, finished) = oneshot::channel();
@@ -116,7 +115,7 @@ impl Write for Source {
         let piece = std::mem::replace(&mut self.next, Vec::with_capacity(PIECE));
         match self.runtime.block_on(timeout(STALLED, self.pieces.send(piece.into()))) {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(io::Error::new(ErrorKind::BrokenPipe, "the reader has gone")),
+            Ok(Err(_)) => Err(io::Error::new(ErrorKind::BrokenPipe, "the reader has disconnected")),
             Err(_) => Err(io::Error::new(ErrorKind::TimedOut, format!("nothing was read for {STALLED:?}"))),
         }
     }

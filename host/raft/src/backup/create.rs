@@ -13,28 +13,26 @@ use std::time::Duration;
 
 /// How long a backup waits for a leader: longer than an election takes.
 const LEADER_MOST: Duration = Duration::from_secs(10);
-/// Pause before it is asked again.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Why there is no backup.
+/// Error taking a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackUpError {
-    /// It cannot be made sure that nothing is missing.
-    #[error("it is not known whether this node has everything that was acknowledged: {0}")]
+    /// The read barrier failed.
+    #[error("cannot confirm that this node has all acknowledged writes: {0}")]
     Barrier(#[from] ProposeError),
     /// The storage failed.
     #[error("{message}")]
     Storage {
-        /// which file, why
+        /// File and cause.
         message: String,
     },
-    /// It cannot be written.
+    /// Writing the backup failed.
     #[error("cannot write: {0}")]
     Write(#[from] io::Error),
 }
 
-/// All rows as they were at one moment, while writes go on. What is removed meanwhile keeps its place in the file until
-/// this is dropped.
+/// A point-in-time view of all rows. Deleted rows keep their disk space until it is dropped.
 #[derive(Debug)]
 pub struct Moment {
     view: View,
@@ -42,11 +40,11 @@ pub struct Moment {
 }
 
 impl Store {
-    /// Holds the rows as they are, with every write that was acknowledged on any node before this was called.
-    /// `taken` is the date, in milliseconds since the Unix epoch.
+    /// Returns a view with every write acknowledged on any node before this call. `created_at` is in Unix
+    /// milliseconds.
     ///
     /// # Errors
-    /// [`BackUpError::Barrier`] where a majority cannot be reached within 10 s, [`BackUpError::Storage`].
+    /// Returns [`BackUpError::Barrier`] without a quorum within 10 s, or [`BackUpError::Storage`].
     pub fn hold(&self, taken: u64) -> BoxFuture<'_, Result<Moment, BackUpError>> {
         Box::pin(async move {
             let patience = tokio::time::Instant::now() + LEADER_MOST;
@@ -73,15 +71,15 @@ impl Store {
 }
 
 impl Moment {
-    /// What a backup of it says of itself.
+    /// Returns the header for a backup of this view.
     pub fn head(&self) -> &Head {
         &self.head
     }
 
-    /// Writes all rows. Waits for the disk and for whoever reads what is written.
+    /// Writes all rows. Blocks on the disk and on `writer`.
     ///
     /// # Errors
-    /// [`BackUpError`]; the store was closed, perhaps.
+    /// Fails if reading or writing fails, or the store was closed.
     pub fn write<W: Write>(&self, writer: &mut Writer<W>) -> Result<(), BackUpError> {
         let written = self.view.read(|txn| each_joined(txn, |row| writer.row(row)));
         let written = written.map_err(|error| BackUpError::Storage { message: error.to_string() })?;

@@ -6,16 +6,16 @@ use super::{FILE, Head, Piece, ReadError};
 use muster_core::persist::Change;
 use std::io::{BufRead, Read};
 
-/// What is in a backup.
+/// An item of a backup.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Item {
-    /// a row, as the change that writes it
+    /// A row, as the change that writes it.
     Row(Change),
-    /// a part of a file that rows speak of
+    /// Part of a file that rows refer to.
     File(Piece),
 }
 
-/// Reads a backup or an export. Needs memory for a line.
+/// Streams a backup or an export, one line at a time.
 #[derive(Debug)]
 pub struct Reader<R> {
     input: R,
@@ -29,8 +29,7 @@ impl<R: BufRead> Reader<R> {
         Self { input, check: Check::default(), text: Vec::new() }
     }
 
-    /// What the backup says of itself, once something was read; none of an export, of which nobody can say whether it is
-    /// complete.
+    /// Returns the header once it has been read. An export has none, and its completeness cannot be verified.
     pub fn head(&self) -> Option<&Head> {
         self.check.head.as_ref()
     }
@@ -69,7 +68,7 @@ impl<R: BufRead> Reader<R> {
     }
 }
 
-/// Ends when all was read and nothing is missing; before that nothing is sure. What follows an error says nothing.
+/// Items are verified only once the iterator ends without an error. Stop at the first error.
 impl<R: BufRead> Iterator for Reader<R> {
     type Item = Result<Item, ReadError>;
 

@@ -1,4 +1,4 @@
-//! A row as a line of JSON, there and back.
+//! Converts rows to and from JSON lines.
 
 use muster_core::access::{AccessKey, AccessRow};
 use muster_core::config::{ConfigKey, Scope};
@@ -25,17 +25,18 @@ pub(crate) struct Line<'a> {
     service: Option<&'a str>,
     #[serde(rename = "dataId", skip_serializing_if = "Option::is_none")]
     data_id: Option<&'a str>,
-    /// of an instance `ip:port`, of an overlay `ip:port:cluster`, of a plugin its name, of a text that of the gray version, of
-    /// a record of the past its number
+    /// `ip:port` for an instance, `ip:port:cluster` for an overlay, the name of a plugin or beta release, or
+    /// a history number.
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<Cow<'a, str>>,
-    /// as it is in the file
+    /// The row as stored in the data file.
     value: Box<RawValue>,
 }
 
-/// The line of the row that `change` writes; none where it removes one, and for what tokens are signed with: whoever has a backup
-/// is not to be let in by it, and a cluster that is made of one draws another. Chunks and pieces have none either: content is
-/// written whole, and failed uploads are left out.
+/// Returns the line for `change`, or `None` if it is not backed up.
+///
+/// Omitted are deletions, chunks and pieces (content is written whole), and the token signing key: a backup
+/// must not grant access, and a restored cluster generates a new key.
 pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
     let Some(row) = &change.row else { return Ok(None) };
     if change.key.as_piece().is_some() {
@@ -106,7 +107,6 @@ pub(crate) fn line_of(change: &Change) -> io::Result<Option<Line<'_>>> {
     Ok(Some(Line { kind, namespace, group, service, data_id, id, value }))
 }
 
-/// What a row belongs to.
 enum Of<'a> {
     Nothing,
     Service(&'a ServiceKey),
@@ -134,7 +134,6 @@ const CLUSTER_QUOTA: &str = "quota";
 const GROUP_QUOTA: &str = "group-quota";
 const NAMESPACE_QUOTA: &str = "namespace-quota";
 
-/// A line as it is read.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Found<'a> {
@@ -165,7 +164,7 @@ impl Found<'_> {
     }
 
     fn number(&self) -> Result<u64, String> {
-        self.id()?.parse().map_err(|_| format!("the id of a row of kind {:?} has to be a number", self.kind))
+        self.id()?.parse().map_err(|_| format!("the id of a row of kind {:?} must be a number", self.kind))
     }
 
     fn id(&self) -> Result<String, String> {
@@ -221,10 +220,7 @@ fn lacks(kind: &str, field: &str) -> String {
     format!("a row of kind {kind:?} needs {field:?}")
 }
 
-/// The row of a line, with or without its line feed.
-///
-/// # Errors
-/// What is wrong with it, or what this release would lose of it.
+/// Decodes a line, with or without its line feed. Fails if it is invalid or this release would lose a field.
 pub(super) fn row_of(line: &[u8]) -> Result<Change, String> {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     let found: Found<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
@@ -236,7 +232,7 @@ pub(super) fn row_of(line: &[u8]) -> Result<Change, String> {
     }
     let again = line_of(&change).and_then(|again| Ok(serde_json::to_vec(&again)?));
     let again = again.map_err(|error| error.to_string())?;
-    // What this release wrote is the same again. Of others, and of lines that somebody has edited, nothing may be lost.
+    // Lines written by this release round-trip exactly. Others must not lose any field.
     if again != line {
         let parsed = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).map_err(|error| error.to_string());
         if let Some(field) = lost(&parsed(line)?, &parsed(&again)?) {
@@ -246,7 +242,7 @@ pub(super) fn row_of(line: &[u8]) -> Result<Change, String> {
     Ok(change)
 }
 
-/// Where `kept` lacks something of `given`. What is empty may be left out.
+/// Returns the path of a non-empty field that was lost or changed by re-encoding.
 fn lost(given: &Value, kept: &Value) -> Option<String> {
     let below = |name: String, inner: &str| if inner.is_empty() { name } else { format!("{name}.{inner}") };
     match (given, kept) {

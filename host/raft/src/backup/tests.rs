@@ -1,4 +1,4 @@
-//! Backups that were cut or changed, and what readers say of them.
+//! Tests for truncated and modified backups.
 
 use super::*;
 use muster_core::persist::{Command, MemoryRows};
@@ -33,7 +33,7 @@ fn written(count: u16) -> Vec<u8> {
     bytes
 }
 
-/// How many rows and parts of files there are, read to the end.
+/// Returns the number of rows and file chunks.
 fn read(bytes: &[u8]) -> Result<(usize, usize), ReadError> {
     let (mut rows, mut files) = (0, 0);
     for item in Reader::new(bytes) {
@@ -45,7 +45,6 @@ fn read(bytes: &[u8]) -> Result<(usize, usize), ReadError> {
     Ok((rows, files))
 }
 
-/// The same as it arrives over a connection.
 fn followed(bytes: &[u8], portion: usize) -> Result<Proof, ReadError> {
     let mut follower = Follower::default();
     bytes.chunks(portion).try_for_each(|portion| follower.take(portion))?;
@@ -132,7 +131,7 @@ fn what_is_no_backup_is_told_apart() {
     let mut failed = Vec::new();
     let writer = Writer::new(&mut failed, &head()).unwrap();
     writer.fail("the file is closed").unwrap();
-    assert_eq!(error(&failed), "is not complete: after line 1 the node could not go on: the file is closed");
+    assert_eq!(error(&failed), "is not complete: the node failed after line 1: the file is closed");
 }
 
 #[test]

@@ -1,108 +1,103 @@
-//! Whether a backup is as it was written: followed line by line, without looking into its rows.
+//! Verifies the integrity of a backup line by line, without decoding rows.
 
 use super::{CHECK, END, FAILED, FORMAT, HEAD, Head, HeadLine, Seal};
 use serde::Deserialize;
 use std::io;
 
-/// Bytes of the longest line. A row is what one request brought, or a little more.
+/// A row is about as large as the request that wrote it.
 pub(super) const LONGEST: usize = 64 << 20;
 
-/// Why a backup cannot be read. Lines are counted from 1.
+/// Error reading a backup. Line numbers start at 1.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The file or the connection failed.
+    /// Reading failed.
     #[error("cannot be read beyond line {line}: {source}")]
     Io {
-        /// the last one that was read
+        /// Last line read.
         line: u64,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// There is nothing in it.
+    /// The input is empty.
     #[error("is empty")]
     Empty,
-    /// It is packed.
+    /// The input is gzip-compressed.
     #[error("is compressed: unpack it first, such as with `gunzip -c FILE | muster restore - …`")]
     Compressed,
     /// A newer release wrote it.
     #[error(
-        "has format {found}, and this release reads up to {FORMAT}: use the release that wrote it, {version}"
+        "has format {found}, but this release supports up to {FORMAT}: use release {version}, which wrote it"
     )]
     Newer {
-        /// its format
+        /// Format of the backup.
         found: u32,
-        /// the release that wrote it
+        /// The release that wrote it.
         version: String,
     },
-    /// A line cannot be used.
+    /// A line is invalid.
     #[error("line {line}: {why}")]
     Line {
-        /// which one
+        /// Line number.
         line: u64,
-        /// what is wrong with it
+        /// The cause.
         why: String,
     },
-    /// Something is not as it was written.
-    #[error("is damaged: something in lines {from} to {to} is missing or is not as it was written")]
+    /// A checksum does not match.
+    #[error("is damaged: checksum mismatch in lines {from} to {to}")]
     Changed {
-        /// the first line that may be damaged
+        /// The first line that may be damaged.
         from: u64,
-        /// the last one
+        /// The last line that may be damaged.
         to: u64,
     },
     /// The end is missing.
     #[error("is not complete: it ends with line {line}, and its end mark is missing")]
     Cut {
-        /// the last one
+        /// Last line read.
         line: u64,
     },
-    /// The node that wrote it said that it could not go on.
-    #[error("is not complete: after line {line} the node could not go on: {why}")]
+    /// The node aborted the backup.
+    #[error("is not complete: the node failed after line {line}: {why}")]
     Failed {
-        /// the last one before
+        /// Last line before the failure.
         line: u64,
-        /// what it said
+        /// The node's error.
         why: String,
     },
 }
 
-/// What a line is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Is {
-    /// a row or a part of a file
+    /// A row or a part of a file.
     Content,
-    /// the first line, a check or the end
+    /// Header, checkpoint or end marker.
     Frame,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// nothing was read
     #[default]
     Begin,
-    /// within a backup
     Backup,
-    /// within an export: rows without a frame
+    /// Within an export: rows without a frame.
     Export,
-    /// behind the end mark
     End,
 }
 
-/// Follows a text line by line.
 #[derive(Debug, Default)]
 pub(super) struct Check {
     seal: Seal,
     state: State,
-    /// the line that was read last
+    /// Last line read.
     pub(super) line: u64,
-    /// the last line that is proved
+    /// Last line covered by a checksum.
     proved: u64,
     pub(super) head: Option<Head>,
 }
 
 impl Check {
-    /// Takes the next line, with its line feed.
+    /// Verifies the next line, including its line feed.
     pub(super) fn take(&mut self, line: &[u8]) -> Result<Is, ReadError> {
         if self.state == State::Begin {
             self.state = if line.starts_with(HEAD) { State::Backup } else { State::Export };
@@ -116,7 +111,7 @@ impl Check {
         self.line += 1;
         match self.state {
             State::Export => return Ok(Is::Content),
-            State::End => return Err(self.wrong("something follows the end mark")),
+            State::End => return Err(self.wrong("unexpected data follows the end mark")),
             State::Backup | State::Begin => {}
         }
         let is = if line.starts_with(HEAD) {
@@ -140,7 +135,7 @@ impl Check {
         Ok(is)
     }
 
-    /// Nothing follows.
+    /// Checks that the input may end here.
     pub(super) fn end(&self) -> Result<(), ReadError> {
         match self.state {
             State::Begin => Err(ReadError::Empty),
@@ -154,14 +149,14 @@ impl Check {
     }
 
     fn begins(&mut self, line: &[u8]) -> Result<(), ReadError> {
-        /// What every format has.
+        /// Fields present in every format.
         #[derive(Deserialize)]
         struct Any {
             format: u32,
             version: String,
         }
         if self.head.is_some() {
-            return Err(self.wrong("another backup begins here"));
+            return Err(self.wrong("unexpected second backup header"));
         }
         let Any { format, version } = serde_json::from_slice(line).map_err(|error| self.wrong(error))?;
         if format > FORMAT {
@@ -185,31 +180,31 @@ impl Check {
     }
 }
 
-/// Follows a backup that arrives in portions of any size, and says in the end whether it is complete.
+/// Verifies a backup that arrives in chunks of any size.
 #[derive(Debug, Default)]
 pub struct Follower {
     check: Check,
     bytes: u64,
-    /// the beginning of a line
+    /// An incomplete line.
     partial: Vec<u8>,
 }
 
-/// A backup that is complete and as it was written.
+/// Summary of a complete and intact backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
-    /// what it says of itself
+    /// Its header.
     pub head: Head,
-    /// how many rows there are
+    /// Number of rows.
     pub rows: u64,
-    /// how large it is
+    /// Total size.
     pub bytes: u64,
 }
 
 impl Follower {
-    /// Takes the next portion.
+    /// Verifies the next chunk.
     ///
     /// # Errors
-    /// [`ReadError`].
+    /// Returns [`ReadError`] if the backup is invalid.
     pub fn take(&mut self, portion: &[u8]) -> Result<(), ReadError> {
         self.bytes += portion.len() as u64;
         for part in portion.split_inclusive(|byte| *byte == b'\n') {
@@ -228,10 +223,10 @@ impl Follower {
         Ok(())
     }
 
-    /// Nothing follows.
+    /// Checks that the backup is complete.
     ///
     /// # Errors
-    /// [`ReadError`]; also for an export, which proves nothing.
+    /// Returns [`ReadError`] if it is not, or if it is an export, which has no checksums.
     pub fn end(self) -> Result<Proof, ReadError> {
         let Self { mut check, bytes, partial } = self;
         if !partial.is_empty() {
@@ -241,7 +236,7 @@ impl Follower {
         let rows = check.seal.rows;
         let head = check
             .head
-            .ok_or_else(|| ReadError::Line { line: 1, why: "is no beginning of a backup".into() })?;
+            .ok_or_else(|| ReadError::Line { line: 1, why: "missing backup header".into() })?;
         Ok(Proof { head, rows, bytes })
     }
 }

@@ -5,23 +5,23 @@ use muster_core::persist::Change;
 use serde::Serialize;
 use std::io::{self, Write};
 
-/// Writes a backup line by line. It is one only when [`Writer::finish`] was called.
+/// Writes a backup line by line. It is valid only after [`Writer::finish`].
 #[derive(Debug)]
 pub struct Writer<W> {
     out: W,
     seal: Seal,
     bytes: u64,
-    /// lines since the last check
+    /// Lines since the last check.
     unchecked: u64,
     line: Vec<u8>,
 }
 
-/// What was written.
+/// Size of a finished backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// how many rows
+    /// Number of rows.
     pub rows: u64,
-    /// the size of the whole
+    /// Total size.
     pub bytes: u64,
 }
 
@@ -32,10 +32,10 @@ struct Failed<'a> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins one.
+    /// Writes the header.
     ///
     /// # Errors
-    /// Those of `out`, here and below.
+    /// Returns the errors of `out`.
     pub fn new(out: W, head: &Head) -> io::Result<Self> {
         let mut new = Self { out, seal: Seal::default(), bytes: 0, unchecked: 0, line: Vec::new() };
         let Head { version, taken, node, group, index } = head.clone();
@@ -44,12 +44,12 @@ impl<W: Write> Writer<W> {
             &mut new.line,
             &HeadLine { kind, format: FORMAT, version, taken, node, group, index },
         )?;
-        debug_assert!(new.line.starts_with(HEAD), "readers tell it by its beginning");
+        debug_assert!(new.line.starts_with(HEAD), "readers detect the header by its prefix");
         new.end_line()?;
         Ok(new)
     }
 
-    /// The row that `change` writes; nothing for one that removes a row.
+    /// Writes the row of `change`. Deletions are skipped.
     ///
     /// # Errors
     /// See [`Writer::new`].
@@ -59,7 +59,7 @@ impl<W: Write> Writer<W> {
         self.end_line()
     }
 
-    /// A part of a file.
+    /// Writes a file chunk.
     ///
     /// # Errors
     /// See [`Writer::new`].
@@ -70,7 +70,7 @@ impl<W: Write> Writer<W> {
         self.end_line()
     }
 
-    /// Writes the proof that it is complete.
+    /// Writes the end marker and flushes.
     ///
     /// # Errors
     /// See [`Writer::new`].
@@ -80,7 +80,7 @@ impl<W: Write> Writer<W> {
         Ok(Written { rows: self.seal.rows, bytes: self.bytes })
     }
 
-    /// Ends it with the reason why it is not complete.
+    /// Aborts the backup, recording the reason.
     ///
     /// # Errors
     /// See [`Writer::new`].

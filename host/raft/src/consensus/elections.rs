@@ -29,33 +29,27 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Between two signs of life of a leader.
 pub(crate) const SIGN_EVERY: Duration = Duration::from_millis(100);
-/// How long voters stay loyal to a leader that they hear nothing of. A write waits that long when a leader is killed; one
-/// that only has to wait for a busy machine should not lose its office.
+/// Writes stall this long when the leader is killed, but a leader on a busy machine must not be deposed.
 pub(crate) const LOYALTY: Duration = Duration::from_millis(600);
-/// The same in the releases before this one.
 const FORMER_LOYALTY: Duration = Duration::from_millis(2_000);
-/// A candidate waits for up to this much longer, so that two seldom stand at once.
+/// Maximum random addition to the timeout, to avoid split votes.
 const SPREAD: Duration = Duration::from_millis(150);
-/// How long a leader whose disk does not answer goes on being one.
+/// A leader stops sending heartbeats once a log write takes this long.
 const STALL_MOST: Duration = Duration::from_secs(3);
-/// A member without room stands only where nobody else does for so long.
+/// A member that is low on disk space campaigns only as a last resort.
 const LAST_RESORT: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// A look that comes so much later says that this process stood still, and heard nothing for that reason.
+/// A tick this late means that the process was paused, so missed heartbeats prove nothing.
 const PAUSED: Duration = Duration::from_millis(150);
-/// Between two questions whether the others would vote for this member, at least: some of them may have heard the leader a
-/// moment later.
+/// Minimum time between pre-votes. Peers may have heard the leader slightly later.
 const ASK_EVERY: Duration = Duration::from_millis(40);
-/// Time for an answer to a question about votes.
 const ANSWER_MOST: Duration = Duration::from_millis(200);
-/// How long it is tried to hand an office over: the others' loyalty, and a few elections.
+/// Covers the election timeout and a few elections.
 const HAND_OVER_MOST: Duration = Duration::from_millis(1_500);
-/// Signs of life that may be on their way.
 const SIGNS_MOST: usize = 256;
 
-/// Looks after the elections of one running Raft.
+/// Drives the elections of one Raft instance.
 #[derive(Clone)]
 pub(crate) struct Elections {
     pub(crate) raft: Raft,
@@ -64,14 +58,14 @@ pub(crate) struct Elections {
     pub(crate) identity: Arc<Identity>,
     pub(crate) conduct: Arc<Conduct>,
     pub(crate) log: LogStore,
-    /// held while an entry is being written
+    /// Held while an entry is being written.
     pub(crate) turn: Turn,
 }
 
 impl Elections {
-    /// Until its task is ended.
+    /// Runs until aborted.
     pub(crate) async fn run(self) {
-        // A task before this one may have been ended while it asked.
+        // The previous task may have been aborted during a pre-vote.
         self.conduct.candidacy().end();
         let mut signs = JoinSet::new();
         let (mut told, mut looked) = (None::<Instant>, Instant::now());
@@ -93,7 +87,7 @@ impl Elections {
             }
             let silence = self.conduct.silence();
             if silence < SIGN_EVERY {
-                // members may have been upgraded since it was drawn
+                // Members may have been upgraded since it was chosen.
                 patience = self.patience();
             }
             let alone = voters.iter().all(|voters| voters.iter().eq([&self.identity.node()]));
@@ -103,8 +97,8 @@ impl Elections {
             }
             let stands = alone || self.is_wanted(&voters).await;
             if stands {
-                tracing::info!(term, "nobody leads: this member stands for election");
-                // It ends with Raft, and this task with it.
+                tracing::info!(term, "no leader; starting an election");
+                // Fails only if Raft has stopped, which ends this task too.
                 let _ = self.raft.trigger().elect().await;
             }
             let least = if stands { SPREAD } else { ASK_EVERY };
@@ -134,12 +128,11 @@ impl Elections {
         loyalty + rand::random_range(Duration::from_millis(10)..SPREAD)
     }
 
-    /// Whether that member knows of signs and questions.
     fn speaks(&self, id: NodeId) -> bool {
         id == self.identity.node() || self.identity.knows(id)
     }
 
-    /// Whether this leader should go on being one.
+    /// Returns whether this leader should keep its leadership.
     fn may_lead(&self) -> bool {
         let stalled = self.log.writing_for().is_some_and(|since| since > STALL_MOST);
         !stalled && !deserted(&self.metrics.borrow())
@@ -164,7 +157,7 @@ impl Elections {
         }
     }
 
-    /// Whether the others would vote for this member now, and none of them is about to stand itself.
+    /// Returns whether this member wins a pre-vote and no other is about to campaign.
     async fn is_wanted(&self, voters: &[BTreeSet<NodeId>]) -> bool {
         if !self.conduct.candidacy().begin(Instant::now()) {
             return false;
@@ -175,7 +168,6 @@ impl Elections {
         wins && candidacy.stand(Instant::now())
     }
 
-    /// Asks the other voters whether they would vote for this member now.
     async fn would_win(&self, voters: &[BTreeSet<NodeId>]) -> bool {
         let last = self.raft.data_metrics().borrow().last_log.map(LogIdRecord::from);
         let by = Some(self.identity.node());
@@ -202,7 +194,6 @@ impl Elections {
         false
     }
 
-    /// Answers [`Ask::Canvass`].
     pub(crate) fn would_vote_for(&self, last: Option<LogIdRecord>, by: Option<NodeId>) -> bool {
         let led = {
             let metrics = self.metrics.borrow();
@@ -215,7 +206,6 @@ impl Elections {
             && self.conduct.candidacy().agrees(Instant::now(), self.identity.node(), by, last > own)
     }
 
-    /// Answers [`Ask::Sign`].
     pub(crate) fn heard_sign(&self, term: u64) -> Word {
         let (known, applied) = {
             let metrics = self.metrics.borrow();
@@ -232,23 +222,23 @@ impl Elections {
         }
     }
 
-    /// Whether this member leads others that answer.
+    /// Returns whether this member leads other voters and has a quorum.
     pub(crate) fn has_heirs(&self) -> bool {
         let metrics = self.metrics.borrow();
         let others = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
         metrics.state == ServerState::Leader && others && !deserted(&metrics)
     }
 
-    /// Has another member lead, where this one does. Answers whether this one no longer does.
+    /// Transfers leadership. Returns whether this member is no longer the leader.
     pub(crate) async fn hand_over(&self) -> bool {
         let deadline = Instant::now() + HAND_OVER_MOST;
-        // Without new entries the next leader has them all soon, and without a sign the others are free to vote.
+        // Stop new entries so that the target catches up, and heartbeats so that the others may vote.
         self.conduct.leaves(true);
         self.raft.runtime_config().heartbeat(false);
-        // What is being written is finished first: of an entry that the next leader lacks nobody would hear any more once this
-        // one has voted, and the members that have it would not vote for that one.
+        // Finish the write in flight. Members with an entry that the target lacks would not vote for it, and
+        // its outcome would never be reported.
         let _ = timeout_at(deadline, self.turn.lock()).await;
-        // as Raft itself has it: what it publishes comes a little later
+        // Query Raft directly: its metrics lag.
         let last = self.raft.with_raft_state(|state| state.committed.map(|id| id.index)).await;
         let last = last.ok().flatten();
         let (mut next, mut signs) = (None, JoinSet::new());
@@ -267,17 +257,17 @@ impl Elections {
                 sleep(LOOK_EVERY / 4).await;
                 continue;
             };
-            // Where more than one other vote is needed, that takes as long as the others are loyal: nobody else is to stand
+            // If more votes are needed, this takes an election timeout. Keep other members from campaigning
             // meanwhile.
             self.give_signs(&mut signs, term);
-            // Whoever stands too early is refused by members that are loyal to this one, and stands again.
+            // A premature campaign is rejected and retried.
             let _ = self.network.ask(next, Ask::Stand, ANSWER_MOST).await;
             let mut metrics = self.metrics.clone();
             let elected = metrics.wait_for(|metrics| {
                 metrics.state != ServerState::Leader
                     && metrics.current_leader.is_some_and(|leader| leader != metrics.id)
             });
-            // Not within that time: it is asked again.
+            // On timeout, ask again.
             let _ = tokio::time::timeout(ANSWER_MOST / 2, elected).await;
         }
         self.raft.runtime_config().heartbeat(true);
@@ -286,7 +276,7 @@ impl Elections {
     }
 }
 
-/// The voter that has everything up to the entry `last`, and room for more.
+/// Returns a voter that has replicated up to `last` and has disk space.
 fn heir(metrics: &Metrics, last: Option<u64>, conduct: &Conduct) -> Option<NodeId> {
     let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
     let matched = metrics.replication.iter().flatten();
@@ -299,7 +289,7 @@ fn heir(metrics: &Metrics, last: Option<u64>, conduct: &Conduct) -> Option<NodeI
     fit.map(|(id, _)| *id).next()
 }
 
-/// Of every set of voters; there are two while a change of members is under way.
+/// Requires a majority of each voter set; there are two during joint consensus.
 pub(crate) fn is_majority(voters: &[BTreeSet<NodeId>], agree: &BTreeSet<NodeId>) -> bool {
     voters.iter().all(|voters| voters.intersection(agree).count() > voters.len() / 2)
 }

@@ -1,4 +1,4 @@
-//! Raft while it runs on the file: started, watched, ended. `supervisor` starts the next one when it breaks.
+//! Lifecycle of one Raft instance. `supervisor` starts a new one when it fails.
 
 use crate::consensus::elections::Elections;
 use crate::consensus::member_state::Conduct;
@@ -22,13 +22,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Commands that may wait for the entry after the one being written. When it is full, `propose` waits for
-/// room within its deadline.
+/// When the queue is full, `propose` waits within its deadline.
 const QUEUE: usize = 4_096;
-/// How often it is looked whether a task of the library has panicked.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// What every engine of a store shares.
+/// State shared by successive Raft instances of a store.
 #[derive(Clone)]
 pub(crate) struct Parts {
     pub(crate) options: RaftOptions,
@@ -39,7 +37,6 @@ pub(crate) struct Parts {
     pub(crate) publisher: Publisher,
 }
 
-/// See the module.
 pub(crate) struct Engine {
     pub(crate) raft: Raft,
     pub(crate) metrics: watch::Receiver<Metrics>,
@@ -48,21 +45,20 @@ pub(crate) struct Engine {
     running: Mutex<Option<Running>>,
 }
 
-/// Gone once the engine is being stopped.
+/// Taken when the engine stops.
 struct Running {
     queue: mpsc::Sender<Proposal>,
     proposer: JoinHandle<()>,
     elections: JoinHandle<()>,
-    /// closed when nothing is applied any more
+    /// Closed once the state machine has stopped.
     applying: mpsc::Receiver<()>,
 }
 
-/// How an engine ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Stopped {
-    /// whether everything that waited was written
+    /// Whether all queued proposals were written.
     pub(crate) drained: bool,
-    /// whether nothing of it runs any more
+    /// Whether all tasks have exited.
     pub(crate) ended: bool,
 }
 
@@ -107,29 +103,29 @@ impl Engine {
         Ok(Self { raft, metrics, elections, panics, running: Mutex::new(Some(running)) })
     }
 
-    /// Where to write; none once it is being stopped.
+    /// Returns the proposal queue, or `None` once stopping.
     pub(crate) fn queue(&self) -> Option<mpsc::Sender<Proposal>> {
         self.running().as_ref().map(|running| running.queue.clone())
     }
 
-    /// Waits until Raft has ended by itself, and says why.
+    /// Waits until Raft fails, and returns the reason.
     pub(crate) async fn broken(&self) -> String {
         let mut metrics = self.metrics.clone();
         loop {
             let ended = metrics.wait_for(|metrics| failure(metrics).is_some());
             match timeout(LOOK_EVERY, ended).await {
                 Ok(Ok(metrics)) => return failure(&metrics).unwrap_or_default(),
-                // without a last word: its task has panicked
-                Ok(Err(_)) => return "raft ended without a word".into(),
+                // The Raft task panicked.
+                Ok(Err(_)) => return "raft stopped unexpectedly".into(),
                 Err(_) if PANICS.load(Ordering::Acquire) != self.panics => {
-                    return "a task of raft has panicked".into();
+                    return "a raft task panicked".into();
                 }
                 Err(_) => {}
             }
         }
     }
 
-    /// Takes no more writes, gives pending ones `drain` to finish, and ends Raft `within` that time. A second call does nothing.
+    /// Stops accepting writes, allows `drain` for pending ones, then stops Raft. Idempotent.
     pub(crate) async fn stop(&self, drain: Duration, within: Duration) -> Stopped {
         let Some(running) = self.running().take() else { return Stopped { drained: true, ended: true } };
         let Running { queue, mut proposer, elections, mut applying } = running;
@@ -156,11 +152,10 @@ impl Drop for Engine {
     }
 }
 
-/// A node alone founds a group of its own.
 async fn found_alone(raft: &Raft, parts: &Parts) -> Result<(), OpenError> {
     let Parts { options, network, identity, .. } = parts;
     let refused = |reason: String| OpenError::Raft { path: options.path.clone(), reason };
-    // asked first: openraft logs an error for every node that was initialized before
+    // Check first: openraft logs an error if the node is already initialized.
     let initialized = raft.is_initialized().await.map_err(|error| refused(error.to_string()))?;
     if options.bootstrap && !initialized {
         network.group.founds().await?;
@@ -170,7 +165,7 @@ async fn found_alone(raft: &Raft, parts: &Parts) -> Result<(), OpenError> {
             Err(error) => return Err(refused(error.to_string())),
         }
     }
-    // A node alone, of this release or of one that knew no groups: its group is its own.
+    // A single node, or a file that predates group ids, generates its own.
     if (options.bootstrap || initialized) && network.group.get().is_none() {
         network.group.set(Group::draw()).await?;
     }
@@ -184,8 +179,7 @@ fn failure(metrics: &Metrics) -> Option<String> {
     }
 }
 
-/// Panics inside the Raft library, in this process. Some of its tasks can die without any other noticing, and the node
-/// would go on as if it were a member.
+/// Number of panics inside openraft in this process. Some of its tasks can die unnoticed.
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
 fn watch_panics() {

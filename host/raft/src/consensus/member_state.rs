@@ -1,5 +1,4 @@
-//! What a member may do at the moment, and what it knows of how the others are doing: the few words that everything
-//! around Raft reads without asking it.
+//! Shared state of this member and the latest reports of its peers, readable without querying Raft.
 
 use crate::consensus::snapshot_progress::TransferLog;
 use crate::consensus::tie_break::Candidacy;
@@ -16,61 +15,57 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a leader counts as one though no majority has answered it, in milliseconds: by then the others may have
-/// another. Longer than a disk now and then takes to answer.
+/// Time without a quorum acknowledgement after which a leader may have been replaced. Exceeds occasional disk
+/// stalls.
 const DESERTED_AFTER_MS: u64 = 2_000;
 
-/// Bytes that have to be free for any write; each byte of an entry may cost some pages on top.
+/// Minimum free space for any write. Each byte of an entry needs [`COST`] more.
 const LAST_BYTES: u64 = 256 << 10;
 const COST: u64 = 16;
-/// How long a snapshot that did not fit is not measured again.
+/// Time before a snapshot that did not fit is measured again.
 const MEASURE_AGAIN: Duration = Duration::from_secs(30);
-/// How long the word of another member counts.
 const FRESH: Duration = Duration::from_secs(2);
 
-/// How a member is doing, as it answers a sign of life.
+/// A member's response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Word {
-    /// its disk has no room for more data
     pub(crate) short: bool,
-    /// the last entry in its rows
+    /// Last applied index.
     pub(crate) applied: Option<u64>,
-    /// the highest level of commands that it can apply; releases before there were levels say nothing
+    /// Highest supported command level; 0 for releases that predate levels.
     #[serde(default)]
     pub(crate) level: u32,
-    /// bytes that its disk has above the reserve; older releases do not say
+    /// Free bytes above the reserve; older releases omit it.
     #[serde(default)]
     pub(crate) spare: Option<u64>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Conduct {
     path: PathBuf,
     ballast: Ballast,
-    /// the last sign of life of a leader; at first the start of this store
+    /// Initially the time the store was opened.
     heard: Mutex<Instant>,
     candidacy: Mutex<Candidacy>,
-    /// of the snapshot that is arriving
+    /// Progress of the incoming snapshot.
     transfer: Mutex<TransferLog>,
-    /// the members that refuse this one; it takes part in nothing while there are any
+    /// Peers that reject this member. It does not participate while there are any.
     refusals: Mutex<BTreeMap<NodeId, Refusal>>,
-    /// it knows by now whether others refuse it
+    /// Whether peers have had the chance to reject this member.
     introduced: AtomicBool,
-    /// the rows have been complete at some time, in this process or an earlier one
+    /// Whether the rows have ever been complete, in this process or an earlier one.
     loaded: AtomicBool,
     short: AtomicBool,
-    /// bytes above the reserve at the last look
+    /// Free bytes above the reserve at the last check.
     spare: AtomicU64,
     demand: Demand,
-    /// when a snapshot was last found not to fit
     no_snapshot: Mutex<Option<Instant>>,
-    /// short of room, and nobody can lead in this one's place
+    /// Disk space is low and no other member can take over leadership.
     stuck: AtomicBool,
-    /// this leader hands its office over
+    /// A leadership transfer is in progress.
     leaving: AtomicBool,
     others: Mutex<BTreeMap<NodeId, (Word, Instant)>>,
-    /// the highest level of a command that was ever applied: every voter could, then
+    /// Highest level of any applied command; every voter supported it at the time.
     level: AtomicU32,
 }
 
@@ -99,18 +94,15 @@ impl Conduct {
         conduct
     }
 
-    // The leader.
 
     pub(crate) fn hears_leader(&self) {
         *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
-    /// How long no leader was heard.
     pub(crate) fn silence(&self) -> Duration {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
     }
 
-    /// What this member does about the next election.
     pub(crate) fn candidacy(&self) -> MutexGuard<'_, Candidacy> {
         self.candidacy.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -123,17 +115,16 @@ impl Conduct {
         self.others().insert(member, (word, Instant::now()));
     }
 
-    /// What a member said of itself, if that was lately.
     pub(crate) fn word_of(&self, member: NodeId) -> Option<Word> {
         self.others().get(&member).filter(|(_, at)| at.elapsed() < FRESH).map(|(word, _)| *word)
     }
 
-    /// A command of this level was applied.
+    /// Records that a command of `level` was applied.
     pub(crate) fn reaches(&self, level: u32) {
         self.level.fetch_max(level, Ordering::AcqRel);
     }
 
-    /// The first of `voters` that cannot apply a command of this level, and whether it said so; else it was not heard yet.
+    /// Returns the first voter not known to support `level`, and whether it has reported a level at all.
     pub(crate) fn who_cannot(
         &self,
         level: u32,
@@ -152,12 +143,11 @@ impl Conduct {
         self.others.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    // Whether this member takes part.
 
-    /// Another member does not take this one for whom it claims to be.
+    /// Records that a peer rejected this member's identity.
     pub(crate) fn refuse(&self, by: NodeId, refusal: Refusal) {
         if self.refusals().insert(by, refusal.clone()).is_none() {
-            tracing::error!(by, reason = %refusal, "this member takes no part in its group");
+            tracing::error!(by, reason = %refusal, "rejected by a peer; this member takes no part in its group");
         }
     }
 
@@ -178,7 +168,7 @@ impl Conduct {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The other members were asked, as far as they can be reached.
+    /// Records that all reachable peers have been contacted.
     pub(crate) fn is_introduced(&self) {
         self.introduced.store(true, Ordering::Release);
     }
@@ -203,9 +193,8 @@ impl Conduct {
         self.leaving.load(Ordering::Acquire)
     }
 
-    // The disk.
 
-    /// Looks how much room there is. Cheap enough to be asked for every entry.
+    /// Refreshes the free-space state. Cheap enough to call for every entry.
     pub(crate) fn look_at_disk(&self) -> Option<Room> {
         let room = Room::of(&self.path).ok()?;
         self.spare.store(room.free.saturating_sub(room.reserve()), Ordering::Release);
@@ -214,16 +203,16 @@ impl Conduct {
         if is != was {
             self.short.store(is, Ordering::Release);
             if is {
-                tracing::error!(free = room.free, path = %self.path.display(), "the disk is full: no more durable data");
+                tracing::error!(free = room.free, path = %self.path.display(), "the disk is full; rejecting durable writes");
             } else {
                 self.ballast.take();
-                tracing::info!(free = room.free, path = %self.path.display(), "there is room on the disk again");
+                tracing::info!(free = room.free, path = %self.path.display(), "disk space is available again");
             }
         }
         Some(room)
     }
 
-    /// The disk refused a write: the reserve is all that is left.
+    /// Releases the ballast after a write failed for lack of space.
     pub(crate) fn disk_is_full(&self) {
         self.short.store(true, Ordering::Release);
         self.ballast.give();
@@ -236,7 +225,7 @@ impl Conduct {
         }
     }
 
-    /// Bytes above the reserve, at the last look.
+    /// Returns the free bytes above the reserve at the last check.
     pub(crate) fn spare(&self) -> u64 {
         self.spare.load(Ordering::Acquire)
     }
@@ -248,14 +237,14 @@ impl Conduct {
 
     /// Decides whether a snapshot of `bytes` fits, and remembers that for [`Conduct::snapshot_fits`].
     pub(crate) fn decide_on_snapshot(&self, bytes: u64) -> bool {
-        // It may use half of the reserve, since the old snapshot and the log go afterwards.
+        // It may use half of the reserve, since the old snapshot and the log are removed afterwards.
         let fits = self.look_at_disk().is_none_or(|room| bytes + room.reserve() / 2 <= room.free);
         *self.no_snapshot.lock().unwrap_or_else(PoisonError::into_inner) = (!fits).then(Instant::now);
         fits
     }
 
-    /// Whether a snapshot of a data file of `file_bytes` fits. `measure` returns its size; it reads the whole file, so it is called
-    /// only on a disk that is nearly full, and not again soon after a no.
+    /// Returns whether a snapshot of a data file of `file_bytes` fits. `measure` reads the whole file to get
+    /// the exact size, so it is called only on a nearly full disk, and at most once in a while.
     pub(crate) fn snapshot_fits<E>(
         &self,
         file_bytes: u64,
@@ -279,7 +268,6 @@ impl Conduct {
         self.short.load(Ordering::Acquire)
     }
 
-    /// Whether nobody else can lead, as far as it was tried.
     pub(crate) fn is_stuck(&self, stuck: bool) {
         self.stuck.store(stuck, Ordering::Release);
     }
@@ -288,15 +276,15 @@ impl Conduct {
         self.stuck.load(Ordering::Acquire)
     }
 
-    /// Whether an entry of so many bytes can be written at all, also where there is no room for more data.
+    /// Returns whether an entry of `bytes` fits, using the reserve if necessary.
     pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
         let needed = LAST_BYTES + COST * bytes as u64;
         self.look_at_disk().is_none_or(|room| room.free >= needed)
     }
 }
 
-/// Whether this node leads, and no majority has answered it yet, or for so long that it may not for long. (openraft 0.9 has no
-/// leader step down by itself.)
+/// Returns whether this node leads without a recent quorum acknowledgement. openraft 0.9 leaders never step
+/// down by themselves.
 pub(crate) fn deserted(metrics: &Metrics) -> bool {
     let others = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
     let answered = metrics.millis_since_quorum_ack;

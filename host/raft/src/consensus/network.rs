@@ -1,7 +1,7 @@
-//! How Raft reaches other nodes: calls over a [`Transport`] that the node brings along.
+//! Raft's network layer: requests over a [`Transport`] that the node provides.
 //!
-//! Every call names the group it belongs to (see [`Group`]), so that nodes of two clusters which came to know
-//! each other by a mistake in a member list never mix their logs.
+//! Every request names its [`Group`], so that two clusters connected by a wrong member list never mix their
+//! logs.
 
 #![allow(clippy::result_large_err, reason = "openraft's error type")]
 
@@ -29,16 +29,13 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Pause before a member is tried again that could not be reached.
 const AGAIN: Duration = Duration::from_millis(50);
-/// Time for the answer to entries: what an entry takes on the slowest line that is of any use. A connection that is
-/// gone answers at once.
+/// Allows for one entry on the slowest usable link. A closed connection fails at once.
 const ENTRIES_MOST: Duration = Duration::from_secs(60);
 
 /// Carries calls to other nodes.
 pub trait Transport: Send + Sync + 'static {
-    /// Hands `request` to [`Store::serve`](crate::Store::serve) of node `target` and answers what that answered,
-    /// within that time.
+    /// Sends `request` to [`Store::serve`](crate::Store::serve) on node `target` and returns its response.
     fn call(&self, target: u64, request: Box<RawValue>, within: Duration) -> Carried;
 
     /// Whether [`Transport::call_attached`] works with node `target`. Older releases take no attachments.
@@ -54,10 +51,10 @@ pub trait Transport: Send + Sync + 'static {
     ) -> Carried;
 }
 
-/// The answer to a call, when it comes.
+/// The pending response of a call.
 pub type Carried = Pin<Box<dyn Future<Output = Result<Box<RawValue>, CallError>> + Send>>;
 
-/// Why there is no answer.
+/// Error calling a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// There is no connection: the request did not leave this node.
@@ -68,44 +65,42 @@ pub enum CallError {
     NoAnswer,
 }
 
-/// What a node asks another.
+/// A request with its group id.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) group: Group,
     pub(crate) ask: Ask,
-    /// with [`Ask::Snapshot`]: bytes of the whole snapshot, for the log of the receiver
+    /// With [`Ask::Snapshot`]: bytes of the whole snapshot, for the log of the receiver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_bytes: Option<u64>,
 }
 
-/// See [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Ask {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<NodeId>),
-    /// its data are the attachment of the call, where the receiver takes one: as JSON they are three times as long
+    /// The data travels as an attachment if the receiver supports it; JSON triples its size.
     Snapshot(InstallSnapshotRequest<TypeConfig>),
-    /// of a node that does not lead, to the one that does
+    /// A write forwarded to the leader.
     Write(EncodedCommand),
-    /// up to where has the log to be applied for a read that misses nothing?
+    /// Asks for the index that a linearizable read must wait for.
     ReadIndex,
-    /// the leader of that term is alive; see `elections`
+    /// Heartbeat of the leader of that term; see `elections`.
     Sign {
         term: u64,
     },
-    /// would it vote for a member whose log ends with that entry?
+    /// Asks whether the receiver would vote for a log ending at `last`.
     Canvass {
         last: Option<LogIdRecord>,
-        /// that member; releases before this one do not say it
+        /// The candidate; older releases omit it.
         #[serde(default)]
         by: Option<NodeId>,
     },
-    /// the leader wants it to lead
+    /// Leadership transfer: asks the receiver to campaign now.
     Stand,
 }
 
-/// What it is answered.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Answer {
@@ -117,40 +112,38 @@ pub(crate) enum Answer {
     Sign(Word),
     Canvass(bool),
     Stand,
-    /// it has no room for a snapshot
+    /// The receiver has no space for the snapshot.
     Full,
-    /// it belongs to another group, or the others do not take it for a member
+    /// The receiver belongs to another group, or is rejected by its peers.
     Stranger,
 }
 
 /// A write that is committed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Written {
-    /// index of its entry in the log
+    /// Index of its entry in the log.
     pub(crate) index: u64,
-    /// what applying it answered
     pub(crate) reply: Reply,
 }
 
-/// Why a call came to nothing.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoAnswer {
     #[error("node {target}: {why}")]
     Call { target: NodeId, why: CallError },
-    #[error("this node has no network to others")]
+    #[error("this node has no cluster transport")]
     Alone,
     #[error("this node belongs to no group yet")]
     NoGroup,
     #[error("node {target} belongs to another group")]
     Stranger { target: NodeId },
-    #[error("node {target} has no room")]
+    #[error("node {target} is out of disk space")]
     Full { target: NodeId },
-    #[error("node {target} and this one do not understand each other: {reason}")]
+    #[error("protocol error with node {target}: {reason}")]
     Garbled { target: NodeId, reason: String },
 }
 
 impl NoAnswer {
-    /// Whether the other node has certainly done nothing.
+    /// Returns whether the request certainly had no effect.
     pub(crate) fn nothing_happened(&self) -> bool {
         !matches!(self, Self::Call { why: CallError::NoAnswer, .. } | Self::Garbled { .. })
     }
@@ -159,7 +152,7 @@ impl NoAnswer {
 /// The other nodes.
 #[derive(Clone)]
 pub(crate) struct Network {
-    /// none for a node that is alone
+    /// `None` on a standalone node.
     pub(crate) transport: Option<Arc<dyn Transport>>,
     pub(crate) group: Arc<crate::membership::group::Belonging>,
 }
@@ -199,7 +192,7 @@ impl Network {
         }
     }
 
-    /// Whether the process that is connected as `target` answers a question, in whichever way and whatever its group.
+    /// Returns whether the process connected as `target` responds at all, whatever its group.
     pub(crate) async fn ping(&self, target: NodeId, within: Duration) -> bool {
         // No leader has term 0, so this changes nothing there.
         let group = self.group.get().unwrap_or_else(Group::draw);
@@ -221,21 +214,21 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// Raft's way to one node.
+/// Raft's client for one peer.
 pub(crate) struct Line {
     network: Network,
     target: NodeId,
-    /// entries that the node has not answered yet; a lock that nobody waits for
+    /// The lock is never contended.
     sending: Mutex<Option<Sending>>,
-    /// length of the snapshot that is being sent
+    /// Length of the snapshot that is being sent.
     snapshot_bytes: Option<u64>,
     transfer: TransferLog,
 }
 
-/// Entries on their way.
+/// An unacknowledged append.
 ///
-/// openraft gives up on an answer after a heartbeat interval and sends the same entries again. Over a slow line they
-/// would never arrive. So who sends them again waits for the answer to the first time.
+/// openraft resends entries after one heartbeat interval, so over a slow link they would never arrive. A
+/// resend therefore awaits the original response.
 struct Sending {
     vote: Vote,
     after: Option<LogId>,
@@ -244,7 +237,6 @@ struct Sending {
 }
 
 impl Sending {
-    /// Whether these are the first of the entries that `request` has.
     fn is_part_of(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == request.vote
             && self.after == request.prev_log_id
@@ -259,7 +251,7 @@ impl Line {
         self.network.ask(self.target, ask, option.hard_ttl()).await.map_err(unanswered)
     }
 
-    /// Sends entries, or waits on for the answer to those that are on their way.
+    /// Sends entries, or resumes waiting for those in flight.
     async fn send(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -292,7 +284,7 @@ impl Line {
     }
 
     fn unfit<T, E: std::error::Error>(&self) -> RpcResult<T, E> {
-        let reason = "it answers something else than it was asked".to_owned();
+        let reason = "unexpected response type".to_owned();
         Err(RPCError::Unreachable(Unreachable::new(&NoAnswer::Garbled { target: self.target, reason })))
     }
 }
@@ -307,8 +299,8 @@ fn unanswered<E: std::error::Error>(error: NoAnswer) -> RPCError<NodeId, Node, E
 }
 
 impl RaftNetwork<TypeConfig> for Line {
-    /// Whether there is a connection is known at once, and a member that is back should have its entries soon: until then a
-    /// group of three has no majority without the third.
+    /// Short, because a missing connection is detected at once and a returning member may be needed for a
+    /// quorum.
     fn backoff(&self) -> Backoff {
         Backoff::new(std::iter::repeat(AGAIN))
     }

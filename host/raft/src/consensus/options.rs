@@ -1,33 +1,31 @@
-//! How a store is opened.
+//! Options of a store.
 
 use crate::consensus::elections::LOYALTY;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Raft counts from when it got round to the leader's last words, behind its disk, and not from when they came: a
-/// candidate that all others agreed to should not be refused for that.
+/// Raft starts the leader lease when it processes a message, possibly after a disk wait. Shortening the lease
+/// avoids rejecting a candidate that won the pre-vote.
 const LAG: Duration = Duration::from_millis(150);
 
-/// How a [`Store`](crate::Store) is opened.
+/// Options for opening a [`Store`](crate::Store).
 #[derive(Clone, Debug)]
 pub struct RaftOptions {
     /// The file; created when missing, its directory must exist. Default: `muster.redb`.
     pub path: PathBuf,
-    /// Id of this node, never reused for another one: it is written into the file. None takes the one of the
-    /// file, and draws one (1 to 2^53) for a new file. Default: 1.
+    /// Id of this node, stored in the file and never reused. `None` uses the file's id, or generates one (1
+    /// to 2^53) for a new file. Default: 1.
     pub node_id: Option<u64>,
-    /// Where other nodes reach this one's Raft, `ip:port`; also what the members page shows. May change
-    /// from start to start. Default: `127.0.0.1:7848`, Nacos's Raft port being the main port − 1000.
+    /// The `ip:port` at which other members reach this node's Raft, as shown in the member list. It may
+    /// change between starts. Default: `127.0.0.1:7848`, since Nacos's Raft port is the main port − 1000.
     pub address: String,
-    /// Log entries after which a snapshot is made and the log before it is dropped. An entry holds the
-    /// writes that waited together, up to 512. Default: 10,000.
+    /// Number of log entries between snapshots. An entry holds up to 512 writes. Default: 10,000.
     pub snapshot_after: u64,
-    /// Entries kept in the log though a snapshot covers them, for members that are a little behind.
-    /// Default: 1,000.
+    /// Entries kept in the log after a snapshot, for members that lag slightly. Default: 1,000.
     pub keep_entries: u64,
-    /// How long [`propose`](crate::Store::propose) may take. Default: 10 s, as Nacos waits for a commit.
+    /// Timeout of [`propose`](crate::Store::propose). Default: 10 s, as in Nacos.
     pub propose_timeout: Duration,
-    /// How long [`shutdown`](crate::Store::shutdown) and the start wait. Default: 10 s.
+    /// Timeout of [`shutdown`](crate::Store::shutdown) and of startup. Default: 10 s.
     pub grace: Duration,
     /// How long an upload may make no progress before its chunks are removed; up to twice as long passes. Default: 60 s.
     pub upload_timeout: Duration,
@@ -61,8 +59,7 @@ impl RaftOptions {
         openraft::Config {
             cluster_name: "muster".into(),
             heartbeat_interval: 250,
-            // `elections` says who stands, and when. What is left of these two is how long a vote may take, and how long
-            // Raft itself refuses another leader.
+            // `elections` decides when to campaign. These two only set the vote timeout and the leader lease.
             enable_elect: false,
             election_timeout_min: refusal - 1,
             election_timeout_max: refusal,

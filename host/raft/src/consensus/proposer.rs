@@ -1,9 +1,8 @@
-//! Writes that wait together are written together.
+//! Group commit.
 //!
-//! openraft 0.9 appends, and so fsyncs, once per write. While one entry is being written, whoever else wants
-//! to write waits here; all who wait go into the next entry. One writer pays one fsync for each of his
-//! writes, a thousand writers at once pay one for a few hundred. Whoever was just answered gets a moment to be back with his
-//! next write: without it, two writers would take turns, each waiting for two fsyncs.
+//! openraft 0.9 fsyncs once per write, so proposals that queue up during one append share the next entry. The
+//! batch lingers briefly for writers that were just answered; otherwise two writers would alternate and each
+//! wait for two fsyncs.
 
 use crate::consensus::member_state::{Conduct, deserted};
 use crate::consensus::network::Written;
@@ -17,34 +16,34 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Most commands of one entry. Keeps an entry's transaction in the range of milliseconds.
+/// Keeps an entry's transaction in the range of milliseconds.
 const MOST_COMMANDS: usize = 512;
-/// About the most bytes of one entry; a larger command travels alone.
+/// A larger command gets its own entry.
 const MOST_BYTES: usize = 256 << 10;
 
-/// The moment for those who were just answered: this part of what the last entry took, and never more than the other.
+/// Linger time: divisor of the last write's duration, and upper bound.
 const BACK_SOON: (u32, Duration) = (4, Duration::from_millis(2));
 
-/// Turns of the runtime until a request that has arrived is here: one finds its socket ready, the next reads it.
+/// Yields needed for a received request to get here: one to poll its socket, one to read it.
 const TURNS: usize = 2;
 
-/// Who is not back after this was not about to write again.
+/// Writers that have not returned after this long are considered idle.
 const GONE: Duration = Duration::from_millis(10);
 
-/// Time for the answer to an entry whose leader has lost its office: most come with the first words of the next one.
+/// Wait for an entry's outcome after losing leadership; the next leader's first message usually settles it.
 const LAST_WORD: Duration = Duration::from_secs(1);
 
-/// A command and who waits for its answer.
+/// A command and its reply channel.
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) command: EncodedCommand,
     pub(crate) reply: oneshot::Sender<Result<Written, ProposeError>>,
 }
 
-/// Held while an entry is being written. Whoever takes it after the office is being handed over knows that none is under way.
+/// Held while an entry is written. A leadership transfer takes it to wait for the write in flight.
 pub(crate) type Turn = Arc<Mutex<()>>;
 
-/// Writes what arrives, until nobody can send any more and everything sent is answered.
+/// Writes proposals until the queue is closed and drained.
 pub(crate) async fn run(
     raft: Raft,
     conduct: Arc<Conduct>,
@@ -56,7 +55,7 @@ pub(crate) async fn run(
     while queue.recv_many(&mut waiting, MOST_COMMANDS).await > 0 {
         crowd.gather(&mut queue, &mut waiting).await;
         let (began, size) = (Instant::now(), waiting.len());
-        // Who gave up before we began must not find his command written later.
+        // Cancelled proposals must not be written.
         waiting.retain(|proposal| !proposal.reply.is_closed());
         while !waiting.is_empty() {
             let portion: Vec<Proposal> = waiting.drain(..portion(&waiting)).collect();
@@ -72,23 +71,22 @@ pub(crate) async fn run(
     }
 }
 
-/// Who wrote or waited lately, and for how long it pays to wait for all of them.
+/// The number of recent writers, and how long to wait for them.
 #[derive(Debug)]
 struct Crowd {
     size: usize,
     patience: Duration,
-    /// when they were answered
+    /// When their responses were sent.
     at: Instant,
 }
 
 impl Crowd {
-    /// So many, when the last entry took so long.
     fn seen(size: usize, took: Duration) -> Self {
         let patience = (took / BACK_SOON.0).min(BACK_SOON.1);
         Self { size: size.min(MOST_COMMANDS), patience, at: Instant::now() }
     }
 
-    /// Waits until all are there again, or the moment is over and nobody is just arriving.
+    /// Waits until the batch has the expected size, or the linger time is over and nothing is arriving.
     async fn gather(&self, queue: &mut mpsc::Receiver<Proposal>, waiting: &mut Vec<Proposal>) {
         let now = Instant::now();
         if now > self.at + GONE {
@@ -98,7 +96,7 @@ impl Crowd {
         while waiting.len() < self.size {
             let room = MOST_COMMANDS - waiting.len();
             if !matches!(timeout_at(until, queue.recv_many(waiting, room)).await, Ok(1..)) {
-                // A busy node has requests in its sockets that it has not come to.
+                // A busy node may have unread requests in its sockets.
                 for _ in 0..TURNS {
                     yield_now().await;
                 }
@@ -110,7 +108,7 @@ impl Crowd {
     }
 }
 
-/// How many of the first go into one entry.
+/// Returns how many leading proposals fit into one entry.
 fn portion(waiting: &[Proposal]) -> usize {
     if waiting.first().is_some_and(|proposal| proposal.command.fills_a_page()) {
         return 1;
@@ -125,7 +123,7 @@ fn portion(waiting: &[Proposal]) -> usize {
 
 fn refuse(portion: Vec<Proposal>, why: &ProposeError) {
     for proposal in portion {
-        // an error only says that he who asked has gone
+        // The caller may be gone.
         let _ = proposal.reply.send(Err(why.clone()));
     }
 }
@@ -146,7 +144,7 @@ async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, portion: Vec
             let index = written.log_id.index;
             for (proposal, reply) in portion.into_iter().zip(written.data.replies) {
                 let answer = reply.map(|reply| Written { index, reply });
-                // an error only says that he who asked has gone
+                // The caller may be gone.
                 let _ =
                     proposal.reply.send(answer.map_err(|reason| ProposeError::Quarantined { index, reason }));
             }
@@ -155,13 +153,12 @@ async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, portion: Vec
     }
 }
 
-/// Waits until an entry that is under way may never be answered: no majority hears this leader, or it leads no more.
-/// openraft answers when it is applied or taken back, and one that a snapshot covers is neither: a leader that was cut off
-/// and returns would wait for ever, and write nothing more when it leads again.
+/// Waits until this node has lost leadership or its quorum. openraft never answers a write whose entry is
+/// superseded by a snapshot, which would block the proposer forever.
 async fn unanswerable(metrics: &mut watch::Receiver<Metrics>) {
     let lost = metrics.wait_for(|metrics| metrics.state != ServerState::Leader || deserted(metrics));
     if lost.await.is_err() {
-        // Raft has ended, and whoever waits for it is told by itself.
+        // Raft has stopped, so the write fails by itself.
         std::future::pending::<()>().await;
     }
     sleep(LAST_WORD).await;
@@ -204,7 +201,7 @@ mod tests {
         };
         let (minute, began) = (Duration::from_secs(60), Instant::now());
         let patient = |size, at| Crowd { size, patience: minute, at };
-        // answered in a minute: however busy this machine is, that is not long ago
+        // A response time in the future is recent however slow the machine is.
         let crowd = patient(3, began + minute);
         tokio::join!(crowd.gather(&mut queue, &mut waiting), back);
         assert_eq!(waiting.len(), 3);

@@ -26,18 +26,17 @@ use std::sync::Arc;
 use tokio::fs::File;
 use tokio::sync::mpsc;
 
-/// The rows of this node, and who hears of their changes.
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
     db: Arc<Db>,
     publisher: Publisher,
     conduct: Arc<Conduct>,
-    /// closed once nothing is applied or published any more
+    /// Closed once nothing is applied or published any more.
     _alive: mpsc::Sender<()>,
 }
 
 impl StateMachine {
-    /// Answers also what ends when this has ended with all that it does.
+    /// Also returns a channel that closes once the state machine and all its work have ended.
     pub(crate) fn new(
         db: Arc<Db>,
         publisher: Publisher,
@@ -137,18 +136,18 @@ fn snapshot_of((record, file): (SnapshotRecord, std::fs::File)) -> Snapshot {
     Snapshot { meta: (&record).into(), snapshot: Box::new(File::from_std(file)) }
 }
 
-/// A snapshot that covers no entry, which Raft passes over.
+/// Returns a snapshot that covers no entry, which Raft ignores.
 async fn nothing() -> Result<Snapshot, StorageError> {
     let file = File::open("/dev/null").await;
     let file = file.map_err(|error| StorageIOError::read_snapshot(None, AnyError::new(&error)))?;
     Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: Box::new(file) })
 }
 
-/// Copies the rows as they were when it was made.
+/// Builds a snapshot of the rows as of its creation.
 pub(crate) struct SnapshotBuilder {
     db: Arc<Db>,
     conduct: Arc<Conduct>,
-    /// taken by the first build; a second one looks anew
+    /// Taken by the first build; later builds open a new view.
     view: Option<Result<View, DbError>>,
 }
 
@@ -159,7 +158,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let fits =
             blocking(&self.db, move |db| conduct.snapshot_fits(db.bytes(), || Ok(db.contents()?.rows))).await;
         if !fits.map_err(|error| StorageIOError::write_snapshot(None, any(&error)))? {
-            // A copy of all rows is what the disk cannot take now. Raft goes on with the one that it has.
+            // There is no space for a new snapshot, so Raft keeps the current one.
             let current = blocking(&self.db, |db| snapshot::current(db)).await;
             let current = current.map_err(|error| StorageIOError::read_snapshot(None, any(&error)))?;
             return match current {
@@ -173,9 +172,9 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         };
         let built = blocking(&self.db, build).await;
         let (record, file) = built.map_err(|error| {
-            // A node that is stopped does not wait for one.
+            // Shutdown does not wait for a snapshot.
             if !matches!(error, DbError::Closed { .. }) {
-                tracing::error!(%error, "no snapshot could be made");
+                tracing::error!(%error, "failed to build a snapshot");
             }
             StorageIOError::write_snapshot(None, any(&error))
         })?;
@@ -184,8 +183,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
-/// Replaces all rows by those of a snapshot from another node; says what changes by that, to those who hear of it. Rows are
-/// read one after the other, so that what nobody hears of needs no room in memory.
+/// Replaces all rows with a received snapshot and returns the changes that the feed needs. Streams the rows
+/// to bound memory.
 fn replace(
     txn: &WriteTransaction,
     feed: &Feed,
@@ -218,7 +217,7 @@ fn covered(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnErro
     let index = covers.last.map_or(0, |last| last.index);
     let before: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
     identity::retire(txn, before.membership.membership(), covers.membership.membership(), index)?;
-    // What was passed over here is in these rows as the leader has it.
+    // The leader's rows supersede commands quarantined here.
     quarantine::forget(txn, index)?;
     put_meta(txn, meta::APPLIED, covers)?;
     covers.last.map_or(Ok(()), |last| purge(txn, last))

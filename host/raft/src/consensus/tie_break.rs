@@ -1,30 +1,27 @@
-//! Which of two members stands, when both find out at the same time that nobody leads.
+//! Breaks ties between members that time out together.
 //!
-//! A candidate that is overtaken by another one in the next term loses both their time: the winner of the first election
-//! is loyal to itself, refuses the second candidate, and is given up by the voters that follow that one. So whoever
-//! agrees to another member's election leaves it the time for it, and of two that ask each other the one with the
-//! greater id goes on.
+//! Competing candidates waste both elections: the first winner rejects the second candidate, then loses its
+//! voters to it. So a member that grants a pre-vote holds back for one election, and of two concurrent
+//! pre-votes the higher id proceeds.
 
 use crate::types::NodeId;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time for an election: a vote on the disk of the candidate, and one on that of each voter.
+/// Time for the candidate and then the voters to persist a vote.
 const ELECTION: Duration = Duration::from_millis(250);
 
-/// What a member does about the next election.
+/// This member's state for the next election.
 #[derive(Debug, Default)]
 pub(crate) struct Candidacy {
-    /// it asks the others whether they would vote for it
     canvasses: bool,
-    /// it asked for votes then
     stood: Option<Instant>,
-    /// it agreed then that another one stands
+    /// When it last granted a vote or pre-vote.
     agreed: Option<Instant>,
 }
 
 impl Candidacy {
-    /// Whether this member may ask the others now. [`end`](Self::end) says that it has.
+    /// Starts a pre-vote. Returns false while yielding to another candidate.
     pub(crate) fn begin(&mut self, now: Instant) -> bool {
         self.canvasses = !self.yields(now);
         self.canvasses
@@ -34,7 +31,7 @@ impl Candidacy {
         self.canvasses = false;
     }
 
-    /// Whether this member, which the others would vote for, still should stand. If so, it does.
+    /// Returns whether to campaign after winning the pre-vote, and records it.
     pub(crate) fn stand(&mut self, now: Instant) -> bool {
         let stands = !self.yields(now);
         if stands {
@@ -43,8 +40,8 @@ impl Candidacy {
         stands
     }
 
-    /// Whether `other` should stand, as far as this member, `own`, may do so itself. `ahead`: the log of the other one is
-    /// longer. Members of releases that do not say who they are go first.
+    /// Decides on the pre-vote of `other`, whose log is longer if `ahead`. Older releases send no id and take
+    /// priority.
     pub(crate) fn agrees(&mut self, now: Instant, own: NodeId, other: Option<NodeId>, ahead: bool) -> bool {
         let stands = is_within(self.stood, now, ELECTION);
         let first = self.canvasses && !ahead && other.is_some_and(|other| other < own);
@@ -55,9 +52,8 @@ impl Candidacy {
         agrees
     }
 
-    /// Another member has the vote of this one, or will have it.
     pub(crate) fn agree(&mut self, now: Instant) {
-        // Somebody who asks again and again without ever winning must not keep this member from it.
+        // A member that keeps asking but never wins must not starve this one.
         if !is_within(self.agreed, now, ELECTION * 2) {
             self.agreed = Some(now);
         }
@@ -87,7 +83,7 @@ mod tests {
         assert!(!two.agrees(now + SOON, 2, Some(1), false));
         assert!(!one.stand(now + SOON * 2));
         assert!(two.stand(now + SOON * 2));
-        // its election goes on
+        // Its election continues.
         assert!(!two.agrees(now + SOON * 3, 2, Some(3), true));
         assert!(!one.begin(now + SOON * 3));
     }

@@ -1,4 +1,4 @@
-//! Which cluster a file belongs to.
+//! The identity of the Raft group that a data file belongs to.
 
 use crate::schema::tables::meta;
 use crate::storage::db::{Db, DbError, blocking, get_meta, put_meta};
@@ -9,19 +9,17 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// A group of nodes that share one log: a number drawn when it was founded, written into the file of every node
-/// that belongs to it, and never changed.
+/// Identifies a Raft group. Generated at bootstrap, stored in every member's file, and never changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Group(NonZeroU64);
 
 impl Group {
-    /// A new one.
     pub(crate) fn draw() -> Self {
         Self(rand::random())
     }
 
-    /// A number that is not zero.
+    /// Returns `None` for zero.
     pub fn new(number: u64) -> Option<Self> {
         NonZeroU64::new(number).map(Self)
     }
@@ -39,13 +37,13 @@ impl fmt::Debug for Group {
     }
 }
 
-/// The group of this node's file, once it has one.
+/// The persisted group id of this node.
 #[derive(Debug)]
 pub(crate) struct Belonging {
     db: Arc<Db>,
     /// 0: none
     number: AtomicU64,
-    /// this node founded it, or was about to
+    /// Whether this node bootstrapped the group, or began to.
     founded: AtomicBool,
 }
 
@@ -59,7 +57,7 @@ impl Belonging {
         Ok(Arc::new(Self { db, number, founded: founded.unwrap_or(false).into() }))
     }
 
-    /// To be noted before a group is founded, so that it is known whatever happens in between.
+    /// Call before bootstrapping, so that the flag survives a crash in between.
     pub(crate) async fn founds(&self) -> Result<(), DbError> {
         blocking(&self.db, |db| db.write(Durability::Immediate, |txn| put_meta(txn, meta::FOUNDED, &true)))
             .await?;
@@ -75,7 +73,7 @@ impl Belonging {
         Group::new(self.number.load(Ordering::Acquire))
     }
 
-    /// From now on and for good. To be called for a file that has none.
+    /// Stores the group id permanently. The file must not have one yet.
     pub(crate) async fn set(&self, group: Group) -> Result<(), DbError> {
         let write =
             move |db: &Arc<Db>| db.write(Durability::Immediate, |txn| put_meta(txn, meta::GROUP, &group));

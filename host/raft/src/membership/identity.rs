@@ -1,23 +1,19 @@
-//! Which life of which member one talks to.
+//! Detects copied and rolled-back data directories.
 //!
-//! A member is one data folder at one point of its life. Raft trusts its members to remember what they have promised;
-//! a folder that is a copy of another, or older than it was, does not, and loses writes that were acknowledged. So
-//! each start of a store draws a number, its *life*, and keeps those of before. Members write down each other's newest
-//! life when they connect, and later take only
+//! Raft relies on members remembering their promises; a copied or rolled-back directory does not, and loses
+//! acknowledged writes. So each start generates an *incarnation* and keeps the previous ones. Members record
+//! each other's latest incarnation when they connect, and later accept only:
 //!
-//! - the life that they know, or
-//! - one that has the known one among its former lives, while nobody else lives it, and whose log reaches at least as
-//!   far as the member had come when it was last heard of.
+//! - the known incarnation, or
+//! - a successor of it, if the known one is no longer running and the log reaches the last index seen.
 //!
-//! Only the answer to a new question proves that the known life goes on. Other traffic does not: the network may still deliver
-//! what a process sent before it was killed.
+//! Only the response to a new ping proves liveness: the network may still deliver traffic of a killed
+//! process.
 //!
-//! A member that is refused takes part in nothing, and says why: see [`Refusal`]. It keeps connecting, and takes part again once
-//! every member that refused it has accepted it. So a member writes down the evidence for its refusals: a real copy stays
-//! refused after the original has stopped.
+//! A rejected member does not participate (see [`Refusal`]) until every peer that rejected it accepts it.
+//! Peers persist their evidence, so a copy stays rejected after the original stops.
 //!
-//! What nobody who is there can know is not found: a folder that was set back while every member that had seen it later
-//! was down, too.
+//! A rollback goes undetected if every member that saw the later state is down too.
 
 mod claim;
 mod retirement;
@@ -39,86 +35,83 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Former lives that a member remembers. One that was away for longer is let in with an empty data directory.
+/// A member that restarted more often unseen must rejoin with an empty data directory.
 const FORMER_MOST: usize = 512;
-/// Lives of one member that are remembered as copies.
+/// Maximum number of incarnations per member recorded as copies.
 const MAX_COPIES: usize = 16;
-/// How long the former life of a member has for its answer.
+/// Time for the previous incarnation to answer a ping.
 const PROOF_MOST: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// The own lives, as they are in the file.
+/// This member's persisted incarnations.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct LivesRecord {
     now: Life,
     former: Vec<Life>,
-    /// whether another member may have heard of `now`
+    /// Whether a peer may know the current incarnation.
     told: bool,
 }
 
-/// What is known of another member.
+/// The stored record of another member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct SeenRecord {
     life: Life,
-    /// entries that it had in its rows when it was last heard of
+    /// Last applied index that it reported.
     applied: Option<u64>,
-    /// lives that claimed its id while it was proved to run
+    /// Incarnations that claimed its id while it was known to be alive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     copies: Vec<Life>,
 }
 
-/// Whom this node knows, and who it is.
+/// The identity of this node and of its peers.
 pub(crate) struct Identity {
     db: Arc<Db>,
     node: NodeId,
     own: Mutex<LivesRecord>,
     seen: Mutex<BTreeMap<NodeId, Seen>>,
-    /// one is judged at a time
     judging: tokio::sync::Mutex<()>,
-    /// Connections end because this node stops, which says nothing of who is at their other ends.
+    /// Set during shutdown, when closed connections say nothing about the peers.
     stops: AtomicBool,
 }
 
 struct Seen {
     record: SeenRecord,
-    /// as it is in the file
+    /// The applied index as stored in the file.
     kept: Option<u64>,
     holder: Weak<Holder>,
 }
 
-/// A connection to another member, which is whom it claims to be for as long as this is held.
+/// Proof of a verified peer. Hold it for the lifetime of the connection.
 #[derive(Clone, Debug, Default)]
 pub struct Presence(Arc<Holder>);
 
 #[derive(Debug, Default)]
 struct Holder {
-    /// entries in its rows, plus one
+    /// Last applied index plus one.
     applied: AtomicU64,
 }
 
 impl Presence {
-    /// The member has this entry in its rows.
+    /// Records that the peer has applied `index`.
     pub fn has_applied(&self, index: Option<u64>) {
         self.0.applied.fetch_max(index.map_or(0, |index| index.saturating_add(1)), Ordering::Relaxed);
     }
 }
 
-/// What a claim is worth, by what is known of its member.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// the life that is known
     Known,
-    /// the first one, or a later one than is known
+    /// The first incarnation, or a successor of the known one.
     New,
     Outdated,
-    /// a life that was proved to be a copy
+    /// A proven copy.
     Copy,
 }
 
-/// `least`: up to which entry the member's log has to reach.
+/// The member's log must reach `min_index`.
 fn judge(seen: Option<&SeenRecord>, claim: &Claim, least: Option<u64>) -> Verdict {
-    // A life is one run of a process, whose log never gets shorter. It may have got more since it made this claim, over another
-    // connection.
+    // The log never shrinks within an incarnation, and may have grown over another connection since the
+    // claim.
     if seen.is_some_and(|seen| seen.life == claim.life) {
         return Verdict::Known;
     }
@@ -142,7 +135,7 @@ impl fmt::Debug for Identity {
 }
 
 impl Identity {
-    /// Begins a new life of `node`.
+    /// Starts a new incarnation of `node`.
     pub(crate) async fn begin(db: Arc<Db>, node: NodeId) -> Result<Self, DbError> {
         let begun = blocking(&db, |db| {
             let seen: BTreeMap<NodeId, SeenRecord> =
@@ -173,13 +166,13 @@ impl Identity {
         self.node
     }
 
-    /// To be called before this node ends its connections: no other life is taken in from now on.
+    /// Stops accepting new incarnations. Call before closing connections.
     pub(crate) fn stops(&self) {
         self.stops.store(true, Ordering::Release);
     }
 
-    /// What to tell another member. That somebody may know of this life is written down first: the next one has to
-    /// name it.
+    /// Returns this member's claim. First persists that the incarnation is announced, since the next one must
+    /// list it.
     pub(crate) async fn claim(&self, group: Option<Group>, last_log: Option<u64>) -> Result<Claim, DbError> {
         let mut own = self.own().clone();
         if !own.told {
@@ -193,13 +186,13 @@ impl Identity {
         Ok(Claim { node: self.node, life: own.now, former: own.former, group, last_log })
     }
 
-    /// Whether this member ever claimed anything: releases that do not are older than this one.
+    /// Returns whether `node` ever presented a claim. Older releases do not.
     pub(crate) fn knows(&self, node: NodeId) -> bool {
         self.seen().contains_key(&node)
     }
 
-    /// See [`Store::recognise`](crate::Store::recognise). `ping` sends a new question over the current connection to the member,
-    /// and returns whether it was answered within the given time.
+    /// See [`Store::recognise`](crate::Store::recognise). `ping` sends a request over the current connection
+    /// to the member, and returns whether it got a response in time.
     pub(crate) async fn recognise<F: Future<Output = bool>>(
         &self,
         claim: &Claim,
@@ -224,7 +217,7 @@ impl Identity {
             let before = self.seen().get(&claim.node).map(|seen| (seen.record.clone(), seen.holder.clone()));
             match judge(before.as_ref().map(|(record, _)| record), claim, replicated.matched) {
                 Verdict::Outdated => {
-                    // The next leader would not know it.
+                    // Persist it, since the next leader would not know.
                     let remember =
                         |seen: &mut SeenRecord| seen.applied = seen.applied.max(replicated.committed);
                     self.amend(claim.node, remember).await.map_err(storage)?;
@@ -243,7 +236,7 @@ impl Identity {
                 return Ok(self.present(claim));
             };
             drop(turn);
-            // Once it has ended, who came first may have been taken in: it is judged again.
+            // If the old connection ends, another claimant may have been accepted, so evaluate again.
             if still_runs(&holder, &ping, deadline).await? {
                 let _turn = self.judging.lock().await;
                 self.amend(claim.node, |seen| seen.add_copy(claim.life)).await.map_err(storage)?;
@@ -252,7 +245,7 @@ impl Identity {
         }
     }
 
-    /// Returns why `claim` is refused by what is known already, without asking or writing anything.
+    /// Returns the rejection that follows from known state, without pinging or writing.
     pub(crate) fn known_refusal(&self, claim: &Claim) -> Option<Refusal> {
         match judge(self.seen().get(&claim.node).map(|seen| &seen.record), claim, None) {
             Verdict::Outdated => Some(Refusal::Outdated),
@@ -261,7 +254,7 @@ impl Identity {
         }
     }
 
-    /// One more connection to a member whose life is known.
+    /// Registers another connection to a known incarnation.
     fn present(&self, claim: &Claim) -> Presence {
         let mut seen = self.seen();
         let Some(seen) = seen.get_mut(&claim.node) else { return Presence(Arc::default()) };
@@ -273,7 +266,6 @@ impl Identity {
         Presence(holder)
     }
 
-    /// Writes down whose life it is.
     async fn note(&self, claim: &Claim) -> Result<(), DbError> {
         let (node, life) = (claim.node, claim.life);
         let before = self.seen().get(&node).map(|seen| (seen.record.applied, seen.record.copies.clone()));
@@ -284,7 +276,7 @@ impl Identity {
         Ok(())
     }
 
-    /// Changes what is known of a member, durably.
+    /// Updates a peer's record durably.
     async fn amend(&self, node: NodeId, change: impl FnOnce(&mut SeenRecord)) -> Result<(), DbError> {
         let changed = self.seen().get_mut(&node).and_then(|seen| {
             let before = seen.record.clone();
@@ -306,9 +298,9 @@ impl Identity {
         blocking(&self.db, move |db| db.write(Durability::Immediate, write)).await
     }
 
-    /// Writes down how far the others have come. Not at once on the disk, but with the next entry.
+    /// Stores the peers' applied indexes. They become durable with the next entry.
     pub(crate) async fn keep(&self) -> Result<(), DbError> {
-        // Or this could overwrite a newer life with the one that it has read.
+        // Otherwise this could overwrite a newer incarnation.
         let _turn = self.judging.lock().await;
         let mut changed = BTreeMap::new();
         for (node, seen) in &mut *self.seen() {
@@ -341,8 +333,7 @@ impl Identity {
     }
 }
 
-/// The record of the next life. One that nobody ever heard of leaves no trace, so that a node which fails to start a
-/// thousand times does not forget the life that the others know.
+/// Unannounced incarnations are dropped, so that repeated failed starts do not evict the one that peers know.
 fn next(before: Option<LivesRecord>) -> LivesRecord {
     let mut former = Vec::new();
     if let Some(before) = before {
@@ -353,7 +344,7 @@ fn next(before: Option<LivesRecord>) -> LivesRecord {
     LivesRecord { now: Life::draw(), former, told: false }
 }
 
-/// Asks the life that holds a connection until it answers (true) or the connection ends (false).
+/// Pings the connected incarnation until it responds (true) or disconnects (false).
 async fn still_runs<F: Future<Output = bool>>(
     holder: &Weak<Holder>,
     ping: &impl Fn(Duration) -> F,
@@ -364,7 +355,7 @@ async fn still_runs<F: Future<Output = bool>>(
         if left.is_zero() {
             return Err(Unrecognised::Unsettled);
         }
-        // No other life is connected while this one is held, so the answer is its own.
+        // No other incarnation can be connected while this one is, so the response is its own.
         if ping(left).await && holder.strong_count() > 0 {
             return Ok(true);
         }
@@ -401,7 +392,7 @@ mod tests {
         (directory, Arc::new(db))
     }
 
-    /// Judges `claim`; `answers` says whether the life that is connected answers a question.
+    /// Verifies `claim`. `answers` says whether the connected incarnation responds to pings.
     async fn meet(identity: &Identity, claim: &Claim, answers: bool) -> Result<Presence, Unrecognised> {
         identity.recognise(claim, &[1, 9], Replicated::default(), |_| std::future::ready(answers)).await
     }
@@ -416,7 +407,7 @@ mod tests {
             let mut killed = killed.lock().unwrap();
             killed.iter().for_each(|presence| presence.has_applied(Some(7)));
             if questions.fetch_add(1, Ordering::Relaxed) == 1 {
-                // The connection ends, and it is the new process that answers.
+                // The connection closes, and the new process responds.
                 *killed = None;
             }
             std::future::ready(killed.is_none())

@@ -1,4 +1,4 @@
-//! All rows as text.
+//! Exports all rows as JSON lines.
 
 use super::look_into;
 use crate::backup::line_of;
@@ -11,18 +11,18 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// What was written.
+/// Summary of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exported {
-    /// lines
+    /// Number of lines.
     pub rows: u64,
-    /// index of the last log entry that they contain
+    /// Index of the last log entry that they contain.
     pub last: Option<u64>,
-    /// entries in the log that are not known to be committed, and not in the rows
+    /// Entries in the log that are not known to be committed, and not in the rows.
     pub unconfirmed: u64,
 }
 
-/// Why not all was written.
+/// Error exporting rows.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// The file cannot be used.
@@ -33,12 +33,13 @@ pub enum ExportError {
     Write(#[from] io::Error),
 }
 
-/// Writes the rows of a node that does not run, one JSON object a line, sorted by kind, service and id:
-/// `{"kind":"instance","namespace":…,"group":…,"service":…,"id":"10.0.0.9:3306","value":{…}}`. They contain what the
-/// node would have when it is started, and nothing is written to its file.
+/// Writes a stopped node's rows as JSON lines, sorted by kind, service and id:
+/// `{"kind":"instance","namespace":…,"group":…,"service":…,"id":"10.0.0.9:3306","value":{…}}`.
+///
+/// The rows are those that the node would have after starting. The file is not changed.
 ///
 /// # Errors
-/// [`ExportError`].
+/// Returns [`ExportError`] if reading or writing fails.
 pub fn export(path: &Path, out: &mut dyn Write) -> Result<Exported, ExportError> {
     let Some((db, node)) = look_into(path)? else {
         return Ok(Exported { rows: 0, last: None, unconfirmed: 0 });
@@ -60,7 +61,7 @@ pub fn export(path: &Path, out: &mut dyn Write) -> Result<Exported, ExportError>
     Ok(Exported { rows, last, unconfirmed: next(end).saturating_sub(next(last)) })
 }
 
-/// Whether it has a line.
+/// Returns whether a line was written.
 fn write_row(row: &Change, out: &mut dyn Write) -> io::Result<bool> {
     let Some(line) = line_of(row)? else { return Ok(false) };
     serde_json::to_writer(&mut *out, &line)?;

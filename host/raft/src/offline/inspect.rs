@@ -1,4 +1,4 @@
-//! Looking for what is wrong with a file.
+//! Consistency checks for a data file.
 
 use super::look_into;
 use super::report::{Examination, Facts, Finding, Kind};
@@ -22,11 +22,12 @@ use std::path::Path;
 /// Findings of one kind that are listed one by one; the rest are counted.
 const LISTED: usize = 20;
 
-/// Looks at the file of a node that does not run: checksums, log, rows, snapshot and membership, and how they fit
-/// together. Nothing is written to it. Of an empty file, which is that of a new node, there are neither facts nor findings.
+/// Checks the checksums, log, rows, snapshot and membership of a stopped node, without writing. An empty file
+/// yields an empty result.
 ///
 /// # Errors
-/// [`OpenError`]; [`OpenError::Corrupt`] where checksums are wrong, or the file is none of ours.
+/// Returns [`OpenError::Corrupt`] if checksums are wrong or it is not a Muster file, or another
+/// [`OpenError`].
 pub fn examine(path: &Path) -> Result<Examination, OpenError> {
     let Some((db, node)) = look_into(path)? else { return Ok(Examination::default()) };
     let recorded = corruption_marker::recorded(path)
@@ -51,7 +52,6 @@ struct Look<'a> {
     findings: Vec<Finding>,
 }
 
-/// What is known when the log is looked at.
 struct Ends {
     purged: Option<LogIdRecord>,
     applied: AppliedRecord,
@@ -63,7 +63,7 @@ impl Look<'_> {
         self.findings.push(Finding { kind: Kind::Damage, what: what.into(), remedy: remedy(self.path) });
     }
 
-    /// Of several alike: the first ones, and how many more.
+    /// Reports the first findings and the number of the rest.
     fn damages(&mut self, mut all: Vec<String>) {
         let more = all.len().saturating_sub(LISTED);
         all.truncate(LISTED);
@@ -73,7 +73,7 @@ impl Look<'_> {
         }
     }
 
-    /// What cannot be decoded is a finding; what cannot be read is an error.
+    /// Turns a decoding error into a finding. I/O errors are returned.
     fn decoded<T>(&mut self, read: Result<T, TxnError>) -> Result<Option<T>, TxnError> {
         match read {
             Ok(value) => Ok(Some(value)),
@@ -118,7 +118,7 @@ impl Look<'_> {
         }
     }
 
-    /// Every entry: readable, in its place, without a gap. Answers the membership in force.
+    /// Checks that entries are readable and contiguous. Returns the effective membership.
     fn at_log(&mut self, ends: &Ends) -> Result<MembershipRecord, TxnError> {
         let mut membership = ends.applied.membership.membership().clone();
         let mut next = ends.purged.map_or(0, |id| id.index + 1);
@@ -130,20 +130,20 @@ impl Look<'_> {
             self.facts.first_log.get_or_insert(index);
             self.facts.last_log = Some(index);
             if index != next {
-                self.damage(format!("the log has entry {index} where {next} should come next"));
+                self.damage(format!("the log has entry {index} where entry {next} was expected"));
             }
             next = index + 1;
             let Some(entry) = self.decoded(entry_of(index, value.value()))? else { continue };
             let id = LogIdRecord::from(entry.log_id);
             if id.index != index || id.term < term {
                 self.damage(format!(
-                    "log entry {index} says it is entry {} of term {}, after term {term}",
+                    "log entry {index} is labelled as entry {} of term {}, after term {term}",
                     id.index, id.term
                 ));
             }
             term = term.max(id.term);
             if ends.applied.last.is_some_and(|last| last.index == index && last != id) {
-                self.damage(format!("the rows contain another entry {index} than the log has"));
+                self.damage(format!("applied entry {index} differs from the entry in the log"));
             }
             let is_new = ends.applied.last.is_none_or(|last| index > last.index);
             match entry.payload {
@@ -154,7 +154,7 @@ impl Look<'_> {
         }
         self.facts.last_log_term = self.facts.last_log.max(self.facts.purged).map(|_| term);
         if self.facts.term.unwrap_or(0) < term {
-            self.damage(format!("the log has entries of term {term}, and this node voted in none so late"));
+            self.damage(format!("the log has entries of term {term}, which is later than this node's last vote"));
         }
         Ok(membership)
     }
@@ -178,7 +178,7 @@ impl Look<'_> {
         let end = last_log.max(purged);
         if applied < purged {
             let what = format!(
-                "the log was dropped up to entry {}, and the rows have only what came up to {}",
+                "the log is purged up to entry {}, but only entries up to {} are applied",
                 shown(purged),
                 shown(applied)
             );
@@ -192,21 +192,21 @@ impl Look<'_> {
         }
         if applied > end && snapshot < applied {
             self.damage(format!(
-                "the rows contain what came up to entry {}, the log ends with {}, and no snapshot covers the rest",
+                "entries up to {} are applied, the log ends at {}, and no snapshot covers the rest",
                 shown(applied),
                 shown(end)
             ));
         }
         if snapshot > applied {
             self.damage(format!(
-                "the snapshot covers more, up to entry {}, than the rows, up to {}",
+                "the snapshot covers entries up to {}, but only entries up to {} are applied",
                 shown(snapshot),
                 shown(applied)
             ));
         }
         if ends.snapshot.is_some() && snapshot < purged {
             self.damage(format!(
-                "the log was dropped up to entry {}, and the snapshot covers only what came up to {}",
+                "the log is purged up to entry {}, but the snapshot only covers entries up to {}",
                 shown(purged),
                 shown(snapshot)
             ));
@@ -250,8 +250,8 @@ impl Look<'_> {
         Ok(())
     }
 
-    /// It covers all that the rows contain, so that it has to be the same as they. (One that is damaged or gone is none: the
-    /// node makes another.)
+    /// Compares the rows with a snapshot of the same index. A damaged or missing snapshot is no finding: the
+    /// node rebuilds it.
     fn at_snapshot(&mut self, file: &File) -> Result<(), TxnError> {
         let mut copy = snapshot::Reader::new(file)?;
         let mut same = true;
@@ -262,7 +262,7 @@ impl Look<'_> {
             same &= copied.is_some_and(|(k, v)| (k.as_slice(), Some(v.as_slice())) == (key.value(), row));
         }
         if !same || copy.next()?.is_some() {
-            self.damage("the snapshot and the rows contain the same entries, and are not the same");
+            self.damage("the snapshot and the rows contain the same entries, but differ");
         }
         Ok(())
     }

@@ -1,10 +1,8 @@
-//! A data file that no node has open: what an operator can find out about it and do with it.
+//! Operations on a data file that no node has open.
 //!
-//! [`examine()`] and [`export()`] write nothing to the file, not even the repair that one needs whose node was killed: what
-//! they write goes to an overlay in memory. [`recover()`] changes it, after a copy was made.
-//! [`restore()`] makes a new one, and [`set_aside()`] moves one out of the way.
-//!
-//! These functions wait for the disk: they are for a command line, not for a node.
+//! [`examine()`] and [`export()`] never write to the file; even redb's repair after a crash goes to an
+//! in-memory overlay. [`recover()`] modifies it after making a copy. [`restore()`] creates one, and
+//! [`set_aside()`] moves one away. All of them block, so they are for the command line only.
 
 mod export;
 mod inspect;
@@ -26,9 +24,8 @@ use crate::storage::db::Db;
 use crate::storage::file::Overlay;
 use std::path::Path;
 
-/// Opens the file of a node that does not run, with all its checksums checked, and leaves it as it is. Answers whose it
-/// is, too; none where the file is empty. That is what a crash leaves between the creation of the file and the first
-/// write, and a node starts on it as where there is no file.
+/// Opens and verifies a stopped node's file without changing it, and returns its node id. Returns `None` for
+/// an empty file, which a crash during creation leaves and a node treats as missing.
 fn look_into(path: &Path) -> Result<Option<(Db, u64)>, OpenError> {
     let Some(overlay) = Overlay::open(path)? else { return Ok(None) };
     guarded(path, || Db::over(path, overlay)).map(Some)

@@ -1,4 +1,4 @@
-//! A group of one, of what one member of a lost group has.
+//! Recovers from permanent quorum loss by turning one member into a single-node group.
 
 use super::inspect::examine;
 use super::report::{Finding, Kind};
@@ -16,60 +16,59 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Copies that may lie beside the file.
 const MOST_COPIES: u32 = 1_000;
-/// What is written as the address of a node whose own is not known; it is corrected when the node starts.
+/// Placeholder address, corrected when the node starts.
 pub(super) const UNKNOWN_ADDRESS: &str = "127.0.0.1:7848";
 
-/// What was done.
+/// Summary of a recovery.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// the file as it was before
+    /// Copy of the original file.
     pub backup: PathBuf,
-    /// whose file it is, the only member from now on
+    /// Id of the only remaining member.
     pub node: u64,
-    /// the members before
+    /// The previous members.
     pub members: Vec<Member>,
-    /// the new group
+    /// The new group.
     pub group: Group,
-    /// index of the last entry that the rows contain
+    /// Index of the last entry that the rows contain.
     pub last: u64,
-    /// entries among them that were not known to be committed, and are from now on
+    /// Applied entries that were not known to be committed.
     pub unconfirmed: u64,
 }
 
-/// Why it was not done. Nothing was changed then, but that a copy may lie beside the file.
+/// Error recovering a node. The file is unchanged, but a copy may have been made.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     /// The file cannot be used.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// It contradicts itself.
+    /// The file is inconsistent.
     #[error("{path} is damaged: {finding}")]
     Damaged {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// the first that was found
+        /// The first finding.
         finding: Finding,
     },
     /// It was never part of a group.
-    #[error("{path} holds nothing: the node never belonged to a group, so just start it")]
+    #[error("{path} is empty: the node never belonged to a group, so just start it")]
     Nothing {
-        /// the file
+        /// The file.
         path: PathBuf,
     },
-    /// The node is alone already.
-    #[error("{path}: this node is the only voter of its group and needs nobody else: just start it")]
+    /// The node is already the only voter.
+    #[error("{path}: this node is the only voter of its group and needs no recovery: just start it")]
     Alone {
-        /// the file
+        /// The file.
         path: PathBuf,
     },
     /// No copy could be made.
-    #[error("no copy of {path} could be made: {source}")]
+    #[error("failed to copy {path}: {source}")]
     Copy {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -81,15 +80,13 @@ impl From<DbError> for RecoverError {
     }
 }
 
-/// Makes a group of one of the file of a node that does not run, for a cluster whose majority is gone for ever.
+/// Turns a stopped node into a single-node group after permanent quorum loss.
 ///
-/// Everything in its log is applied, also entries whose commit this node never heard of: as nobody else is left, they
-/// cannot be told from committed ones. Log and rows are folded into a snapshot, the node becomes the only member, and
-/// the group gets a new number, so that members of the old one which do come back are strangers to it. What is lost is
-/// what the others had acknowledged and this node had not received.
+/// The whole log is applied, including entries not known to be committed. The group gets a new id, so that
+/// returning old members are rejected. Acknowledged writes that this node had not received are lost.
 ///
 /// # Errors
-/// [`RecoverError`].
+/// Returns [`RecoverError`] if the file is unusable or needs no recovery.
 pub fn recover(path: &Path) -> Result<Recovered, RecoverError> {
     let own = || path.to_owned();
     let seen = examine(path)?;
@@ -120,8 +117,8 @@ pub fn recover(path: &Path) -> Result<Recovered, RecoverError> {
     Ok(Recovered { backup, node, members, group, last, unconfirmed })
 }
 
-/// The log goes into the rows, and `group` has one member; answers the last entry in them. The node makes a snapshot of them
-/// when it opens the file, for the members that join.
+/// Purges the log and makes `only` the membership of `group`. Returns the last applied index. The node builds
+/// a snapshot at its next start.
 fn fold(db: &Db, group: Group, only: MembershipRecord) -> Result<Option<u64>, DbError> {
     let applied: Option<AppliedRecord> = db.read(|txn| get_meta(txn, meta::APPLIED))?;
     let Some(last) = applied.and_then(|applied| applied.last) else { return Ok(None) };
@@ -138,7 +135,7 @@ fn fold(db: &Db, group: Group, only: MembershipRecord) -> Result<Option<u64>, Db
     Ok(Some(last.index))
 }
 
-/// Copies the file beside itself, durably.
+/// Makes a durable copy in the same directory.
 fn copy(path: &Path) -> io::Result<PathBuf> {
     for number in 1..=MOST_COPIES {
         let mut name = path.as_os_str().to_owned();

@@ -1,65 +1,65 @@
-//! What looking at a data file comes to.
+//! Results of examining a data file.
 
 use crate::schema::records::Member;
 use crate::state::quarantine::Quarantined;
 use serde::Serialize;
 use std::fmt;
 
-/// What is in a file, and what is wrong with it.
+/// The state of a data file and the problems found in it.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Examination {
-    /// what is in it
+    /// State of the file.
     pub facts: Facts,
-    /// what is wrong, or needs to be known; none where all is good
+    /// Problems found; empty if the file is healthy.
     pub findings: Vec<Finding>,
-    /// the commands that were passed over, as far as they were kept
+    /// The stored quarantined commands.
     pub quarantine: Vec<Quarantined>,
 }
 
-/// What is in a file. Indexes are those of log entries.
+/// The state of a data file. Indexes refer to log entries.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Facts {
-    /// whose it is; 0 where nothing was written yet
+    /// Node id; 0 for an empty file.
     pub node: u64,
-    /// the group that it belongs to
+    /// The group that it belongs to.
     pub group: Option<String>,
-    /// the last term it voted in
+    /// The last term it voted in.
     pub term: Option<u64>,
-    /// the last entry that was dropped from the log
+    /// The last entry that was dropped from the log.
     pub purged: Option<u64>,
-    /// the first entry in the log
+    /// The first entry in the log.
     pub first_log: Option<u64>,
-    /// the last entry in the log
+    /// The last entry in the log.
     pub last_log: Option<u64>,
-    /// the term of the last entry that was ever in the log
+    /// The term of the last entry that was ever in the log.
     pub last_log_term: Option<u64>,
-    /// the last entry known to be committed, which may lag
+    /// The last entry known to be committed, which may lag.
     pub committed: Option<u64>,
-    /// the last entry in the rows
+    /// Last applied entry.
     pub applied: Option<u64>,
-    /// the last entry in the snapshot
+    /// The last entry in the snapshot.
     pub snapshot: Option<u64>,
-    /// who belongs to the group, as far as this file knows
+    /// The membership recorded in this file.
     pub members: Vec<Member>,
-    /// whether a change of the voters is under way
+    /// Whether a membership change is in progress.
     pub changing: bool,
-    /// how many rows there are
+    /// Number of rows.
     pub rows: u64,
-    /// how many commands are in quarantine
+    /// Number of quarantined commands.
     pub quarantined: u64,
 }
 
-/// Something that is not as it should be.
+/// A problem with a data file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Finding {
-    /// of which kind
+    /// Its category.
     pub kind: Kind,
-    /// what was found
+    /// Description of the problem.
     pub what: String,
-    /// what to do
+    /// The remedy.
     pub remedy: String,
 }
 
@@ -67,11 +67,11 @@ pub struct Finding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// the file contradicts itself, or something in it cannot be read
+    /// The file is inconsistent or partly unreadable.
     Damage,
-    /// a command could not be applied, or will not be
+    /// A command could not be applied, or will not be.
     Quarantine,
-    /// the node is not in its group
+    /// The node is not in its group.
     Membership,
 }
 

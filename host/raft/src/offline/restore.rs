@@ -1,4 +1,4 @@
-//! A new data file, of a backup or an export.
+//! Creates a data file from a backup or an export.
 
 use super::recover::UNKNOWN_ADDRESS;
 use crate::backup::{Head, Item, Piece, ReadError, Reader};
@@ -20,52 +20,52 @@ use std::fs::{self, File};
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
-/// Rows that are written in one transaction: enough to spread an fsync, few enough to hold in memory.
+/// Enough rows to amortize an fsync, few enough to hold in memory.
 const PORTION: usize = 5_000;
-/// Bytes of lines after which a transaction is written though it has fewer rows, roughly.
+/// Approximate size limit of a transaction.
 const PORTION_BYTES: usize = 4 << 20;
-/// Ids that are drawn are below this, so that every reader of JSON keeps all their digits.
+/// Exclusive bound that keeps generated ids exact in JSON.
 const NODE_IDS: u64 = 1 << 53;
-/// Where the new log begins: behind the entry that founds a group.
+/// Term and index following the bootstrap entry.
 const FIRST: (u64, u64) = (1, 1);
 
-/// What was made.
+/// Summary of a restore.
 #[derive(Clone, Debug)]
 pub struct Restored {
-    /// whose file it is, the only member of the group
+    /// Id of the only member.
     pub node: u64,
-    /// the new group
+    /// The new group.
     pub group: Group,
-    /// how many rows it has
+    /// Number of rows.
     pub rows: u64,
-    /// what the backup said of itself; none of an export, of which nobody can say whether it was complete
+    /// The backup's header; `None` for an export, whose completeness cannot be verified.
     pub from: Option<Head>,
 }
 
-/// Why there is no new file. Nothing is left of it then.
+/// Error restoring a backup. No partial file is left.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// There is one.
+    /// The data file already exists.
     #[error("{} holds data already", path.display())]
     Exists {
-        /// the file
+        /// The file.
         path: PathBuf,
     },
     /// The backup cannot be used.
     #[error("the backup {0}")]
     Read(#[from] ReadError),
-    /// A row is there twice.
-    #[error("the backup has the row of line {line} a second time")]
+    /// The backup contains a row twice.
+    #[error("the backup has a duplicate row in line {line}")]
     Twice {
-        /// the second one
+        /// Line of the duplicate.
         line: u64,
     },
     /// A file that belongs to the rows cannot be written.
     #[error("the file of line {line} cannot be restored: {source}")]
     File {
-        /// of its part
+        /// Line of the chunk.
         line: u64,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -80,32 +80,31 @@ impl From<DbError> for RestoreError {
     }
 }
 
-/// What happens beside the rows.
+/// Receives the files and the progress of a restore.
 pub trait Watch {
-    /// A part of a file that rows speak of.
+    /// Stores part of a file that rows refer to.
     ///
     /// # Errors
-    /// Why it cannot be kept; it ends the work.
+    /// An error aborts the restore.
     fn file(&mut self, piece: &Piece) -> io::Result<()>;
 
-    /// So many rows were read.
+    /// Reports the number of rows read.
     fn rows(&mut self, count: u64);
 
-    /// Everything was read and fits together. The data file appears when this has answered.
+    /// Called when the whole backup was read and verified. The data file appears after this returns.
     ///
     /// # Errors
-    /// As [`Watch::file`].
+    /// Returns the I/O error.
     fn complete(&mut self) -> io::Result<()>;
 }
 
-/// Makes the data file `path` of a new group, whose only member is a new node, with all rows of `backup`. The node is
-/// `node`, or one that is drawn. The file appears when it is complete and on the disk.
+/// Creates the data file of a new single-node group from `backup`, with id `node` or a generated one.
 ///
-/// A node that is started on it leads at once and lets others in, which get everything from it. To members of the old
-/// group it is a stranger.
+/// The file appears atomically. A node started on it leads at once and can add members; those of the old
+/// group are rejected.
 ///
 /// # Errors
-/// [`RestoreError`].
+/// Returns [`RestoreError`] if the backup is invalid or the file cannot be created.
 pub fn restore(
     backup: &mut Reader<impl BufRead>,
     path: &Path,
@@ -120,7 +119,7 @@ pub fn restore(
     remove(&new).map_err(failed)?;
     let restored = build(backup, &new, node, watch);
     if restored.is_err() {
-        // The first error is the one that counts.
+        // Report the first error.
         let _ = remove(&new);
         return restored;
     }
@@ -174,7 +173,7 @@ fn build(
 /// Rows for one transaction.
 #[derive(Default)]
 struct Portion {
-    /// with their lines
+    /// With their lines.
     rows: Vec<(u64, Vec<u8>, Vec<u8>)>,
     bytes: usize,
 }
@@ -213,8 +212,7 @@ impl Portion {
     }
 }
 
-/// As if the node had founded the group, and its log up to there were dropped. Without a snapshot: the node makes one
-/// when it opens the file, for the members that join.
+/// Writes the state of a bootstrapped group with a purged log. The node builds a snapshot at its first start.
 fn found(txn: &WriteTransaction, node: u64, group: Group) -> Result<(), TxnError> {
     let (term, index) = FIRST;
     let last = LogIdRecord::from(LogId::new(CommittedLeaderId::new(term, node), index));

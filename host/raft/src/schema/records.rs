@@ -1,5 +1,5 @@
-//! What the values of the `meta` and `log` tables look like: plain JSON of our own, so that the file does not
-//! change when openraft does.
+//! JSON records of the `meta` and `log` tables. They are independent of openraft's types, so that upgrading
+//! it does not change the file format.
 
 use crate::types::{Batch, Entry, LogId, Membership, Node, NodeId, SnapshotMeta, StoredMembership, Vote};
 use openraft::{CommittedLeaderId, EntryPayload};
@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A node of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Member {
-    /// its id
+    /// Its id.
     pub id: u64,
-    /// where its Raft is reached
+    /// Its Raft address.
     pub address: String,
-    /// whether it votes
+    /// Whether it votes.
     pub voter: bool,
 }
 
-/// Identity of a log entry: who led when it was proposed, and its place.
+/// A log id: the proposing leader and the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogIdRecord {
     pub(crate) term: u64,
@@ -25,7 +25,7 @@ pub(crate) struct LogIdRecord {
     pub(crate) index: u64,
 }
 
-/// Whom this node has voted for in which term.
+/// This node's last vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoteRecord {
     pub(crate) term: u64,
@@ -33,12 +33,12 @@ pub(crate) struct VoteRecord {
     committed: bool,
 }
 
-/// Who votes, and where everybody is.
+/// Voters and member addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
-    /// one set of voters; two while a change is under way
+    /// One set of voters, or two during a joint membership change.
     voters: Vec<BTreeSet<NodeId>>,
-    /// addresses of voters and learners
+    /// Addresses of voters and learners.
     nodes: BTreeMap<NodeId, String>,
 }
 
@@ -64,7 +64,7 @@ enum PayloadRecord {
     Membership(MembershipRecord),
 }
 
-/// What the rows contain: everything up to an entry, and the membership at that point.
+/// The last applied entry and the membership at that point.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AppliedRecord {
     pub(crate) last: Option<LogIdRecord>,
@@ -74,9 +74,9 @@ pub(crate) struct AppliedRecord {
 /// The current snapshot: which file it is and what it covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotRecord {
-    /// number of its file
+    /// Number of its file.
     pub(crate) generation: u64,
-    /// length of the file
+    /// Length of the file.
     pub(crate) bytes: u64,
     /// CRC-32 of the file; none of one that release 0.1.0 made
     #[serde(default)]
@@ -99,12 +99,11 @@ impl From<LogIdRecord> for LogId {
 }
 
 impl VoteRecord {
-    /// Whether `node` was elected with it.
+    /// Returns whether this vote elected `node`.
     pub(crate) fn is_leadership_of(self, node: NodeId) -> bool {
         self.committed && self.node == node
     }
 
-    /// The vote alone, without the office.
     pub(crate) fn given_up(self) -> Self {
         Self { committed: false, ..self }
     }
@@ -149,12 +148,10 @@ impl From<MembershipRecord> for Membership {
 }
 
 impl MembershipRecord {
-    /// This one, and nobody else.
     pub(crate) fn only(node: NodeId, address: String) -> Self {
         Self { voters: vec![BTreeSet::from([node])], nodes: BTreeMap::from([(node, address)]) }
     }
 
-    /// Everybody's address, by id.
     pub(crate) fn addresses(&self) -> &BTreeMap<NodeId, String> {
         &self.nodes
     }
@@ -169,12 +166,12 @@ impl MembershipRecord {
         self.nodes.iter().map(member).collect()
     }
 
-    /// Whether the voters are being changed.
+    /// Returns whether a membership change is in progress.
     pub(crate) fn is_changing(&self) -> bool {
         self.voters.len() > 1
     }
 
-    /// Whether `node` alone decides what is committed.
+    /// Returns whether `node` is the only voter.
     pub(crate) fn is_only_voter(&self, node: NodeId) -> bool {
         !self.voters.is_empty() && self.voters.iter().all(|voters| voters.iter().eq([&node]))
     }

@@ -39,35 +39,36 @@ pub(crate) const QUARANTINE: TableDefinition<(u64, u32), &[u8]> = TableDefinitio
 pub(crate) mod meta {
     /// [`FORMAT`](crate::FORMAT) of the file, a number
     pub(crate) const FORMAT: &str = "format";
-    /// present until all values of an older format have a checksum, see `migrate`
+    /// Present until all values of an older format have a checksum, see `migrate`.
     pub(crate) const MIGRATING: &str = "migrating";
-    /// the number of durable commits, see `file::commit_counter`
+    /// The number of durable commits, see `file::commit_counter`.
     pub(crate) const COMMITS: &str = "commits";
-    /// id of the node whose file this is, a number
+    /// Id of the node whose file this is, a number.
     pub(crate) const NODE: &str = "node";
-    /// the group that the file belongs to, [`Group`](crate::Group); none before it was founded or joined
+    /// The group that the file belongs to, [`Group`](crate::Group); none before it was founded or joined.
     pub(crate) const GROUP: &str = "group";
-    /// that this node founded the group, by a release that knows users; none otherwise
+    /// Set if this node bootstrapped the group, on a release that supports users.
     pub(crate) const FOUNDED: &str = "founded";
-    /// the last vote, `VoteRecord`
+    /// The last vote, `VoteRecord`.
     pub(crate) const VOTE: &str = "vote";
-    /// the last entry known to be committed, `LogIdRecord`; may lag, never leads
+    /// The last entry known to be committed, `LogIdRecord`; may lag, never leads.
     pub(crate) const COMMITTED: &str = "committed";
-    /// the last entry removed from the log, `LogIdRecord`
+    /// The last entry removed from the log, `LogIdRecord`.
     pub(crate) const PURGED: &str = "purged";
-    /// what the rows contain, `AppliedRecord`
+    /// The last applied entry and membership, `AppliedRecord`.
     pub(crate) const APPLIED: &str = "applied";
-    /// which snapshot is the current one, `SnapshotRecord`
+    /// The current snapshot, `SnapshotRecord`.
     pub(crate) const COPY: &str = "copy";
-    /// the same of release 0.1.0, which kept it in the data file; where it is there, the other one is out of date
+    /// Snapshot record of release 0.1.0, which stored snapshots in the data file. If present, [`COPY`] is
+    /// stale.
     pub(crate) const SNAPSHOT: &str = "snapshot";
-    /// this life of the node and those before, see `identity`; none where an older release wrote the file
+    /// Current and previous incarnations, see `identity`. Absent in files of older releases.
     pub(crate) const LIVES: &str = "lives";
-    /// the newest known life of each other member, see `identity`
+    /// Latest known incarnation of each peer, see `identity`.
     pub(crate) const SEEN: &str = "seen";
-    /// members that were taken out of the group, see `identity`
+    /// Removed members, see `identity`.
     pub(crate) const RETIRED: &str = "retired";
-    /// how many commands are in quarantine, `LedgerRecord`; none while there never was one
+    /// The number of quarantined commands; absent if there never was one.
     pub(crate) const QUARANTINE: &str = "quarantine";
 }
 
@@ -142,17 +143,17 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
     }
 }
 
-/// The kind of a key that is a number which is counted up: new rows of such a kind are neighbours.
+/// Returns the tag of a sequentially numbered key. New rows with such a tag are adjacent.
 pub(crate) fn numbered(key: &[u8]) -> Option<u8> {
     key.first().copied().filter(|tag| matches!(*tag, PAST_TEXT | PAST_PLACE | AUDIT | TURN))
 }
 
-/// Where the rows are that whoever follows configurations and users hears of.
+/// Returns the key ranges that the row observer receives.
 pub(crate) fn followed() -> [Range<Vec<u8>>; 3] {
     [vec![CONFIG]..vec![CONFIG_TEXT], vec![NAMESPACE]..vec![AUDIT], vec![QUOTA]..vec![QUOTA + 1]]
 }
 
-/// The entries of a record, in the order in which they were written, before the one of this number.
+/// Returns the range of the audit or health log entries before `number`.
 pub(crate) fn recorded_before(book: Book, number: u64) -> Range<Vec<u8>> {
     let tag = match book {
         Book::Changes => AUDIT,
@@ -161,12 +162,12 @@ pub(crate) fn recorded_before(book: Book, number: u64) -> Range<Vec<u8>> {
     vec![tag]..of_number(tag, number)
 }
 
-/// Where the records of the past are, in the order in which they were written, from the one of this number on.
+/// Returns the range of the history index from number `first` on.
 pub(crate) fn past_places(first: u64) -> Range<Vec<u8>> {
     of_number(PAST_PLACE, first)..vec![CONFIG_COUNTERS]
 }
 
-/// Where the records of the past of `config` are, in the order in which they were written.
+/// Returns the range of the history records of `config`, oldest first.
 pub(crate) fn past_of(config: &ConfigKey) -> Range<Vec<u8>> {
     all_below(of_config(PAST, config))
 }
@@ -181,32 +182,32 @@ pub(crate) fn instances() -> Range<Vec<u8>> {
     vec![INSTANCE]..vec![INSTANCE + 1]
 }
 
-/// What was written by commands of level 3.
+/// Returns the keys written by commands of level 3.
 pub(crate) fn since_level_3() -> RangeFrom<Vec<u8>> {
     vec![ACCESS]..
 }
 
-/// What was written by commands of level 4, but for labels, which are before all others.
+/// Keys written by level 4 commands, except labels, which sort first.
 pub(crate) fn since_level_4() -> RangeFrom<Vec<u8>> {
     vec![TURN]..
 }
 
-/// What was written by commands of level 6.
+/// Returns the keys written by commands of level 6.
 pub(crate) fn since_level_6() -> RangeFrom<Vec<u8>> {
     vec![UPLOAD]..
 }
 
-/// Where the instance rows of `service` are.
+/// Returns the key range of a service's instances.
 pub(crate) fn instances_of(service: &ServiceKey) -> Range<Vec<u8>> {
     all_below(of_service(INSTANCE, service))
 }
 
-/// Where the overlay rows of `service` are.
+/// Returns the key range of a service's overlays.
 pub(crate) fn overlays_of(service: &ServiceKey) -> Range<Vec<u8>> {
     all_below(of_service(OVERLAY, service))
 }
 
-/// The row whose key this is; none when [`row_key`] did not make it.
+/// Parses a key. Returns `None` unless [`row_key`] produced it.
 pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
     let (tag, mut rest) = bytes.split_first()?;
     let key = match *tag {
@@ -245,7 +246,7 @@ fn of_config(tag: u8, config: &ConfigKey) -> Vec<u8> {
 }
 
 fn of_parts(tag: u8, parts: [&str; 3]) -> Vec<u8> {
-    // with room for a number or an address behind them
+    // Leave capacity for a number or an address.
     let mut key = Vec::with_capacity(32 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(tag);
     parts.into_iter().fold(key, with_part)
@@ -415,7 +416,7 @@ mod tests {
         #[test]
         fn bytes_that_are_no_key_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..12)) {
             if let Some(key) = parse_row_key(&bytes) {
-                // blank namespaces and groups are the one thing that is not kept as written
+                // Only blank namespaces and groups are normalised.
                 prop_assert!(parse_row_key(&row_key(&key)) == Some(key));
             }
         }

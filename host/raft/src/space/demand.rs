@@ -5,15 +5,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long after it has refused a write the disk counts as full, unless that write would fit again.
+/// How long the disk counts as full after a write was rejected, unless that write would fit again.
 const REFUSAL_MEMORY: Duration = Duration::from_secs(600);
 
-/// The disk space that writes have asked for.
+/// Tracks the disk space reserved by writes.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
-    /// bytes of the writes that are under way
+    /// Bytes reserved by writes in flight.
     reserved: AtomicU64,
-    /// cost and time of the last write that did not fit
+    /// Cost and time of the last write that did not fit.
     refused: Mutex<Option<(u64, Instant)>>,
 }
 
@@ -30,7 +30,7 @@ impl Drop for Reservation<'_> {
 }
 
 impl Demand {
-    /// Reserves `bytes` if they fit into `available` beside the other reservations.
+    /// Reserves `bytes` if they fit into `available` together with the other reservations.
     pub(crate) fn reserve(&self, bytes: u64, available: u64) -> Option<Reservation<'_>> {
         let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= available);
         let reserved = self.reserved.fetch_update(Ordering::AcqRel, Ordering::Acquire, add);

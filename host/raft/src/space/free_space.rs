@@ -1,8 +1,7 @@
-//! How much room the disk has left, and when that is too little for more data.
+//! Free disk space and the reserve.
 //!
-//! A write that meets a full disk fails inside the storage, which then has to be opened again. So growth ends a little
-//! before: what is left over is for votes, and for whatever makes room. Beyond that there is a file beside the data
-//! that is nothing but room ([`Ballast`]); it is given up when others fill the disk to the last byte.
+//! A write to a full disk fails the storage, so growth stops earlier and leaves a reserve for votes and
+//! deletions. A [`Ballast`] file is released if other programs fill the disk.
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::process::{Resource, getrlimit};
@@ -10,25 +9,24 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Of the disk's size, this part is kept free of new data …
+/// The reserve is the disk size divided by this.
 const SHARE: u64 = 20;
-/// … but no less and no more than this, in bytes.
 const LEAST: u64 = 4 << 20;
 const MOST: u64 = 64 << 20;
 /// Bytes of the ballast.
 const BALLAST: u64 = 2 << 20;
 
-/// What is left for a file.
+/// Space available to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Room {
-    /// bytes that may still be written
+    /// Free bytes.
     pub(crate) free: u64,
-    /// bytes of the disk
+    /// Size of the disk.
     total: u64,
 }
 
 impl Room {
-    /// For the file at `path`: what its disk has, or what the system lets files grow to, if that is less.
+    /// Measures the free space for the file at `path`, capped by the file size limit.
     pub(crate) fn of(path: &Path) -> io::Result<Self> {
         let disk = statvfs(folder(path))?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
@@ -38,7 +36,7 @@ impl Room {
         Ok(Self { free: free.min(limit), total })
     }
 
-    /// Below this the store takes no more data.
+    /// Returns the free space below which the store stops growing.
     pub(crate) fn reserve(self) -> u64 {
         (self.total / SHARE).clamp(LEAST, MOST)
     }
@@ -47,28 +45,26 @@ impl Room {
         self.free < self.reserve()
     }
 
-    /// Enough to go on after it was short: more than what made it so, or it would go back and forth.
+    /// Returns whether writes may resume. The threshold is above the reserve, for hysteresis.
     pub(crate) fn is_ample(self) -> bool {
         self.free >= self.reserve() + self.reserve() / 4
     }
 }
 
-/// The folder that the file at `path` is in.
 pub(crate) fn folder(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// A file that is nothing but room.
+/// A file that only reserves disk space.
 #[derive(Debug)]
 pub(crate) struct Ballast(PathBuf);
 
 impl Ballast {
-    /// Beside the file at `path`.
     pub(crate) fn beside(path: &Path) -> Self {
         Self(path.with_extension("reserve"))
     }
 
-    /// Takes the room, unless that was done. Without it nothing is lost but the reserve.
+    /// Allocates the file if needed. Failure only costs the reserve.
     pub(crate) fn take(&self) {
         if std::fs::metadata(&self.0).is_ok_and(|file| file.len() == BALLAST) {
             return;
@@ -77,14 +73,13 @@ impl Ballast {
             Ok(fallocate(File::create(&self.0)?, FallocateFlags::empty(), 0, BALLAST)?)
         };
         if let Err(error) = take() {
-            tracing::debug!(%error, file = %self.0.display(), "no reserve could be made");
+            tracing::debug!(%error, file = %self.0.display(), "failed to allocate the ballast file");
             self.give();
         }
     }
 
-    /// Gives it back to the disk.
     pub(crate) fn give(&self) {
-        // It may not have been there.
+        // It may not exist.
         let _ = std::fs::remove_file(&self.0);
     }
 }

@@ -16,17 +16,15 @@ use crate::types::{Applied, Batch, Entry};
 use muster_core::persist::{Change, RowKey};
 use openraft::EntryPayload;
 
-/// Whether somebody hears of a row. Changes of all others are dropped at once, and the next command has their memory.
+/// Selects the rows whose changes are published. Other changes are dropped early to reuse their memory.
 type Heard<'a> = &'a dyn Fn(&RowKey) -> bool;
 
-/// What applying entries came to.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
-    /// an answer for each entry
+    /// One response per entry.
     pub(crate) applied: Vec<Applied>,
-    /// the entries that changed something
+    /// The entries that changed rows.
     pub(crate) committed: Vec<Committed>,
-    /// the commands that were passed over
     quarantined: Vec<Quarantined>,
 }
 
@@ -42,11 +40,11 @@ pub(crate) fn apply(db: &Db, entries: Vec<Entry>, heard: Heard<'_>) -> Result<Ou
     Ok(outcome)
 }
 
-/// What entries do, before any of it has happened.
+/// The effects of entries, computed but not yet visible.
 #[derive(Debug)]
 struct Effect {
     new: Applying,
-    /// before, after, and the index of the entry
+    /// Old membership, new membership and entry index.
     memberships: Vec<(StoredMembershipRecord, StoredMembershipRecord, u64)>,
     outcome: Outcome,
 }
@@ -94,8 +92,7 @@ impl Effect {
     }
 }
 
-/// Runs the commands of the entry at `index`, in order: each sees what those before it have written. One that cannot
-/// be run is passed over, and goes to `quarantined`.
+/// Runs the commands of an entry in order. A command that cannot run is skipped and added to `quarantined`.
 fn run(
     rows: &mut OpenRows<'_>,
     index: u64,
@@ -108,7 +105,7 @@ fn run(
     for (number, encoded) in batch.commands.iter().enumerate() {
         let ran = match encoded.decode() {
             Ok(command) => rows.run(&command)?,
-            Err(error) => Err(format!("this release does not know it: {error}")),
+            Err(error) => Err(format!("unknown to this release: {error}")),
         };
         applied.replies.push(match ran {
             Ok((reply, changes)) => {

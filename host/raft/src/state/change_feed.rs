@@ -1,4 +1,4 @@
-//! Who hears of the rows and of what changes in them.
+//! Delivers rows and their changes to the rest of the node.
 
 use crate::schema::tables::{ROWS, followed, instances, since_level_1};
 use crate::storage::db::{Db, TxnError};
@@ -9,31 +9,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 
-/// Rows that are handed over at a time when a store is opened.
 const PORTION: usize = 1_000;
 
-/// Hears of configurations, namespaces and users: first of all that there are, then of every change, each before whoever wrote it is
-/// answered. Texts are left out; [`Store::get`](crate::Store::get) reads them.
+/// Observes configurations, namespaces and users: first all existing rows, then each change before its write
+/// returns. Content is omitted; read it with [`Store::get`](crate::Store::get).
 pub trait Follow: Send + Sync {
-    /// These rows changed. Must not wait.
+    /// Called with changed rows. Must not block.
     fn changed(&self, changes: Vec<Change>);
 }
 
-/// What a committed entry changed in the rows.
+/// The row changes of a committed entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Committed {
-    /// index of the entry in the log; rises from one to the next, with gaps where nothing changed
+    /// Log index of the entry. Entries without changes are skipped.
     pub index: u64,
-    /// in order; of two changes of one row the later one counts
+    /// The changes in order; a later change of a row replaces an earlier one.
     pub changes: Vec<Change>,
 }
 
-/// Who hears what.
+/// The consumers of committed changes.
 #[derive(Clone)]
 pub struct Feed {
-    /// the naming loop
+    /// The channel to the naming executor.
     pub naming: mpsc::Sender<Committed>,
-    /// who follows the rows of [`Family::Config`] and [`Family::Access`]; without one all go to the loop, with their texts
+    /// Observer of [`Family::Config`] and [`Family::Access`] rows. If `None`, they go to the naming loop,
+    /// with content.
     pub configurations: Option<Arc<dyn Follow>>,
 }
 
@@ -50,14 +50,14 @@ impl From<mpsc::Sender<Committed>> for Feed {
 }
 
 impl Feed {
-    /// Whether anybody wants to hear of this row.
+    /// Returns whether any consumer needs this row.
     pub(crate) fn wants(&self, key: &RowKey) -> bool {
         self.configurations.is_none()
             || key.family() == Family::Naming
             || matches!(key, RowKey::Config(_) | RowKey::Namespace(_) | RowKey::Quota(_) | RowKey::Access(_))
     }
 
-    /// The rows that the naming loop hears of, as the changes that would make them, until `hand_over` wants no more.
+    /// Sends the naming loop's rows in batches until `send_batch` returns false.
     pub(crate) fn heard(
         &self,
         txn: &ReadTransaction,
@@ -67,7 +67,7 @@ impl Feed {
         let instances = instances();
         let (start, end) = (instances.start.as_slice(), instances.end.as_slice());
         let before = rows.range::<&[u8]>(..start)?;
-        // From the last to the first: in a B-tree, which looks through its nodes from their start, each finds its place at once.
+        // Reverse order makes insertion into a B-tree cheap, since nodes are searched from their start.
         let instances = rows.range::<&[u8]>(start..end)?.rev();
         let after = match &self.configurations {
             Some(_) => rows.range::<&[u8]>(end..since_level_1().start.as_slice())?,
@@ -76,7 +76,7 @@ impl Feed {
         in_portions(before.chain(instances).chain(after), hand_over)
     }
 
-    /// Tells of all that is followed.
+    /// Sends all existing rows to the observer.
     pub(crate) fn seed(&self, db: &Db) -> Result<(), crate::storage::db::DbError> {
         let Some(follower) = &self.configurations else { return Ok(()) };
         db.read(|txn| {
@@ -105,7 +105,7 @@ fn in_portions(
         let (key, value) = entry?;
         let mut change = change_of(key.value(), value.value())?;
         if let Some(before) = portion.last() {
-            // At once, so that the next row takes the memory that this one gives back.
+            // Deduplicate now, so that the next row reuses the freed memory.
             change.share(before);
         }
         portion.push(change);
@@ -119,17 +119,16 @@ fn in_portions(
     Ok(())
 }
 
-/// Where committed changes go, in the order of the log and each one once, also when the store is opened again in
-/// between.
+/// Publishes committed changes in log order and exactly once, even across a reopen.
 #[derive(Clone, Debug)]
 pub(crate) struct Publisher {
     feed: Feed,
-    /// index of the last entry that was handed on
+    /// Last published index.
     last: Arc<AtomicU64>,
 }
 
 impl Publisher {
-    /// Of a store whose rows were answered up to entry `upto`.
+    /// Creates a publisher that continues after index `upto`.
     pub(crate) fn new(feed: Feed, upto: Option<u64>) -> Self {
         Self { feed, last: Arc::new(AtomicU64::new(upto.unwrap_or(0))) }
     }
@@ -138,12 +137,11 @@ impl Publisher {
         &self.feed
     }
 
-    /// Up to where the log was handed on.
     pub(crate) fn last(&self) -> u64 {
         self.last.load(Ordering::Acquire)
     }
 
-    /// Waits for room: a naming loop that falls behind slows writes down instead of growing a queue.
+    /// Applies backpressure: a lagging naming loop slows writes down.
     pub(crate) async fn publish(&self, Committed { index, changes }: Committed) {
         if index <= self.last() {
             return;
@@ -162,8 +160,8 @@ impl Publisher {
             }
         };
         if !changes.is_empty() && self.feed.naming.send(Committed { index, changes }).await.is_err() {
-            // The rows are safe. Nobody is left to look at the change: the node is going down.
-            tracing::debug!(index, "nobody listens to committed changes any more");
+            // The rows are stored; the node is shutting down.
+            tracing::debug!(index, "the receiver of committed changes was dropped");
         }
         self.last.fetch_max(index, Ordering::AcqRel);
     }

@@ -1,4 +1,4 @@
-//! What a store holds when it is opened, for whoever keeps a copy of it in memory.
+//! Streams the rows of a newly opened store.
 
 use crate::error::{OpenError, guarded};
 use crate::state::change_feed::Feed;
@@ -10,19 +10,17 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Portions that are read ahead.
 const AHEAD: usize = 4;
 
-/// All rows of naming as they were when the store was opened, as changes from nothing. Each portion is read while the one before it
-/// is worked on, so that they are never in memory twice.
+/// The naming rows at the time the store was opened, as insertions. Streamed in batches, so that they are
+/// never in memory twice.
 pub struct InitialRows {
     portions: mpsc::Receiver<Vec<Change>>,
-    /// whether all were read; none once that was answered
+    /// `None` once its result has been returned.
     reader: Option<JoinHandle<Result<(), OpenError>>>,
 }
 
 impl InitialRows {
-    /// Begins to read them.
     pub(crate) fn read(db: &Arc<Db>, feed: &Feed) -> Result<Self, DbError> {
         let (view, feed) = (db.view()?, feed.clone());
         Ok(Self::from_reader(db.path().to_owned(), move |hand_over| {
@@ -30,23 +28,23 @@ impl InitialRows {
         }))
     }
 
-    /// `read` hands over one portion after the other, until nobody wants more.
+    /// `read` sends batches until the callback returns false.
     fn from_reader(
         path: PathBuf,
         read: impl FnOnce(&mut dyn FnMut(Vec<Change>) -> bool) -> Result<(), OpenError> + Send + 'static,
     ) -> Self {
         let (sender, portions) = mpsc::channel(AHEAD);
         let reader = tokio::task::spawn_blocking(move || {
-            // What ends early must never look like the end: the instances behind it would be gone.
+            // A panic must not look like the end of the rows, or instances would be lost.
             guarded(&path, || read(&mut |portion| sender.blocking_send(portion).is_ok()))
         });
         Self { portions, reader: Some(reader) }
     }
 
-    /// The next portion; none after the last.
+    /// Returns the next batch, or `None` after the last.
     ///
     /// # Errors
-    /// [`OpenError`]: a row cannot be read, and the store is of no use.
+    /// Returns [`OpenError`] if a row cannot be read. The store is unusable then.
     pub async fn next(&mut self) -> Result<Option<Vec<Change>>, OpenError> {
         if let Some(portion) = self.portions.recv().await {
             return Ok(Some(portion));
@@ -56,10 +54,10 @@ impl InitialRows {
         ended.map(|()| None)
     }
 
-    /// All that are left.
+    /// Returns all remaining rows.
     ///
     /// # Errors
-    /// As [`InitialRows::next`].
+    /// See [`InitialRows::next`].
     pub async fn all(mut self) -> Result<Vec<Change>, OpenError> {
         let mut all = Vec::new();
         while let Some(portion) = self.next().await? {
@@ -78,7 +76,7 @@ impl fmt::Debug for InitialRows {
 impl From<Vec<Change>> for InitialRows {
     fn from(rows: Vec<Change>) -> Self {
         let (sender, portions) = mpsc::channel(1);
-        // There is room for one.
+        // The channel has capacity for one.
         let _ = sender.try_send(rows);
         Self { portions, reader: None }
     }

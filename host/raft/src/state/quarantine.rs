@@ -1,33 +1,26 @@
-//! Commands that are committed and cannot be applied: kept aside, told, and never in the way of what follows.
+//! Quarantine for committed commands that cannot be applied.
 //!
-//! # What gets here
+//! A command is quarantined if this release cannot decode it, applying it panics, or its result cannot be
+//! encoded. The rows stay unchanged, all other commands are applied, and the proposer gets
+//! [`ProposeError::Quarantined`](crate::ProposeError::Quarantined). Storage errors still stop the node.
 //!
-//! A command that this release cannot decode, on which the rules break, or whose result cannot be encoded. The rows
-//! stay as they were before it, the other commands of its entry and all entries after it are applied, and whoever
-//! proposed it is answered [`ProposeError::Quarantined`](crate::ProposeError::Quarantined). What is *not* the
-//! command's fault still stops the node: redb that fails, rows or a log that cannot be read.
+//! # Divergence
 //!
-//! # Do all nodes decide alike?
+//! Members of one release decide identically, because decoding and applying read only the command and the
+//! rows. An older member may quarantine a command that newer ones apply, and **its rows then differ from
+//! theirs**. A leader rejects commands that it does not know, so this requires a newer leader.
 //!
-//! Nodes of one release do: decoding and the rules read nothing but the command and the rows, so that all of them
-//! quarantine it or none does. Nodes of different releases may not. A newer one may write a command that an older one
-//! does not know; the newer ones apply it, the older one quarantines it, and from there on **its rows differ from
-//! theirs**. (A leader refuses what it does not know itself, so that this takes a leader of the newer release.) Nothing
-//! repairs that by itself, since the command may have been overtaken by later ones, so that applying it afterwards
-//! would be wrong. What heals it is the rows of the others, and they make the records of the entries that they cover
-//! void:
+//! The command cannot be applied later, since other commands may have superseded it. The member is repaired,
+//! and its records dropped, by a snapshot from the leader: either because it lags far enough, or because an
+//! operator upgrades it and starts it with an empty data directory at its old address.
 //!
-//! - the leader's snapshot, when this node lags so far behind that it is sent one;
-//! - an empty data directory: upgrade the node and start it with one at its old address. It takes its place again, with
-//!   everything. This is the operator's way.
+//! If all members quarantined the command, their rows are equal and the write did not happen.
+//! `clearQuarantine` then clears the alert.
 //!
-//! Where all nodes have quarantined the same command, their rows are equal, and the write simply did not happen.
-//! `clearQuarantine` puts the alert away once that has been looked at.
+//! # Limits
 //!
-//! # Bounds
-//!
-//! [`MOST`] commands are kept, each with its first [`MOST_BYTES`] bytes and [`MOST_REASON`] bytes of the reason. Those
-//! past that are passed over, logged and counted as well, but not kept.
+//! Up to [`MOST`] commands are stored, truncated to [`MOST_BYTES`] with [`MOST_REASON`] bytes of the reason.
+//! Further ones are only logged and counted.
 
 use crate::schema::tables::{QUARANTINE, meta};
 use crate::storage::db::{Db, Txn, TxnError, decode, encode, get_meta, put_meta};
@@ -35,42 +28,41 @@ use crate::types::EncodedCommand;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
-/// Commands that are kept.
+/// Maximum number of stored commands.
 pub(crate) const MOST: u64 = 1_000;
-/// Bytes of a command that are kept.
+/// Maximum stored size of a command.
 pub(crate) const MOST_BYTES: usize = 64 << 10;
-/// Bytes of a reason that are kept.
+/// Maximum stored size of a reason.
 pub(crate) const MOST_REASON: usize = 1 << 10;
 
 /// A committed command that was not applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quarantined {
-    /// index of its entry in the log
+    /// Index of its entry in the log.
     pub index: u64,
-    /// which command of the entry, from 0
+    /// Position of the command in its entry, from 0.
     pub number: u32,
-    /// bytes of the command, all of them
+    /// Full size of the command.
     pub bytes: u64,
-    /// why it was not applied
+    /// Why it was not applied.
     pub reason: String,
-    /// the command as it is in the log: JSON, cut after 64 KiB
+    /// The command as it is in the log: JSON, cut after 64 KiB.
     pub command: String,
 }
 
-/// Why the quarantine was not read or cleared: the storage failed.
+/// Storage error while reading or clearing the quarantine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct QuarantineError {
-    /// which file, why
+    /// File and cause.
     pub message: String,
 }
 
-/// How many there are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct LedgerRecord {
     kept: u64,
     not_kept: u64,
-    /// index of the last entry of which a command was not kept
+    /// Index of the last entry with a command that was not stored.
     last_not_kept: u64,
 }
 
@@ -86,13 +78,12 @@ impl Quarantined {
     }
 }
 
-/// As much of `text` as fits into `most` bytes.
 fn first(text: &str, most: usize) -> String {
     text[..text.floor_char_boundary(most)].to_owned()
 }
 
-/// Keeps `new`, as far as there is room. Within the transaction that passes them over, so that a command is here
-/// exactly once, however often its entry is applied again after a crash.
+/// Stores `new`, up to the limit. Call in the transaction that skips them, so that a replay does not
+/// duplicate them.
 pub(crate) fn put(txn: &WriteTransaction, new: &[Quarantined]) -> Result<(), TxnError> {
     if new.is_empty() {
         return Ok(());
@@ -113,7 +104,6 @@ pub(crate) fn put(txn: &WriteTransaction, new: &[Quarantined]) -> Result<(), Txn
     put_meta(txn, meta::QUARANTINE, &ledger)
 }
 
-/// Forgets what entries up to `index` brought.
 pub(crate) fn forget(txn: &WriteTransaction, index: u64) -> Result<(), TxnError> {
     let Some(mut ledger) = get_meta::<LedgerRecord>(txn, meta::QUARANTINE)? else { return Ok(()) };
     let mut kept = txn.open_table(QUARANTINE)?;
@@ -126,13 +116,13 @@ pub(crate) fn forget(txn: &WriteTransaction, index: u64) -> Result<(), TxnError>
     put_meta(txn, meta::QUARANTINE, &ledger)
 }
 
-/// How many commands are in quarantine, the ones that were not kept among them.
+/// Returns the number of quarantined commands, including those not stored.
 pub(crate) fn count(txn: &impl Txn) -> Result<u64, TxnError> {
     let ledger: LedgerRecord = get_meta(txn, meta::QUARANTINE)?.unwrap_or_default();
     Ok(ledger.kept + ledger.not_kept)
 }
 
-/// Those that were kept, in log order.
+/// Returns the stored commands in log order.
 pub(crate) fn all(txn: &ReadTransaction) -> Result<Vec<Quarantined>, TxnError> {
     let kept = txn.open_table(QUARANTINE)?;
     let read = kept.iter()?.map(|entry| {
@@ -143,7 +133,6 @@ pub(crate) fn all(txn: &ReadTransaction) -> Result<Vec<Quarantined>, TxnError> {
     read.collect()
 }
 
-/// The alert.
 pub(crate) fn report(new: &[Quarantined]) {
     for entry in new.chunk_by(|one, next| one.index == next.index) {
         let Some(Quarantined { index, number, reason, .. }) = entry.first() else { continue };
@@ -152,9 +141,9 @@ pub(crate) fn report(new: &[Quarantined]) {
             command = number,
             commands = entry.len(),
             reason,
-            "committed commands cannot be applied and are in quarantine: the rows are as if they had never been \
-             written. Look at them with `muster raft status`; where the members run different releases, upgrade this \
-             one, and rebuild it from the others with `muster raft rebuild`"
+            "committed commands cannot be applied and are in quarantine; they changed no rows. \
+             Inspect them with `muster raft status`. If members run different releases, upgrade this \
+             one and run `muster raft rebuild`"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! What happens to the file before Raft starts on it.
+//! Crash recovery before Raft starts.
 
 use crate::schema::records::{AppliedRecord, LogIdRecord, MembershipRecord, VoteRecord};
 use crate::schema::tables::{LOG, META, meta};
@@ -13,21 +13,20 @@ use redb::{Durability, ReadableTableMetadata};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Entries are applied again in portions of about this many bytes.
 const PORTION: usize = 4 << 20;
 
-/// Brings the rows up to date; answers those that the naming loop hears of, and tells the others to who follows them.
+/// Replays the log, seeds the observer, and returns the naming rows.
 pub(crate) fn recover(db: &Arc<Db>, node: u64, feed: &Feed) -> Result<InitialRows, DbError> {
     catch_up(db, node)?;
     feed.seed(db)?;
     InitialRows::read(db, feed)
 }
 
-/// Applies what the log holds and the rows lack, as far as it is known to be committed.
+/// Applies the committed entries that the rows lack.
 ///
-/// Raft does the same when it starts, but tells the naming loop of it through the channel, which nobody
-/// reads before `open` has returned. Doing it here makes the rule for the caller simple: the rows that
-/// `open` answers hold every acknowledged write, and the channel brings all that comes later.
+/// Raft would do the same at startup, but would send the changes to the channel, which has no reader until
+/// `open` returns. This way the initial rows contain every acknowledged write, and the channel only later
+/// ones.
 pub(crate) fn catch_up(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
     let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
     let next = applied.last.map_or(0, |last| last.index + 1);
@@ -72,8 +71,8 @@ pub(crate) fn close_gap(db: &Db, node: u64) -> Result<(), DbError> {
     Ok(())
 }
 
-/// A leader among others that starts again has forgotten what it was doing, and perhaps more than it knows: it has to be
-/// elected anew. (openraft would have it go on in its term, and name new entries as it may have named others.)
+/// Makes a restarted leader of a multi-node group seek re-election. openraft would resume its term and could
+/// reuse log ids.
 pub(crate) fn step_down(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
     let vote: Option<VoteRecord> = db.read(|txn| get_meta(txn, meta::VOTE))?;
     let Some(vote) = vote.filter(|vote| vote.is_leadership_of(node)) else { return Ok(()) };
@@ -85,7 +84,7 @@ pub(crate) fn step_down(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
     db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote.given_up()))
 }
 
-/// Applies what the rows lack of the log, up to entry `end`. Answers what changed.
+/// Applies log entries up to `end` and returns their changes.
 pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<Committed>, DbError> {
     let mut committed = Vec::new();
     let mut next = applied_index(db)?.map_or(0, |last| last + 1);
@@ -93,22 +92,20 @@ pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<Committed>, DbEr
         let range = (Bound::Included(next), Bound::Included(end));
         let portion = db.read(|txn| entries(txn, range, PORTION))?;
         let Some(last) = portion.last().map(|entry| entry.log_id.index) else { break };
-        tracing::info!(from = next, to = last, "applying log entries again");
+        tracing::info!(from = next, to = last, "replaying log entries");
         committed.extend(apply(db, portion, &|_| true)?.committed);
         next = last + 1;
     }
     Ok(committed)
 }
 
-/// Index of the last entry in the rows.
+/// Returns the last applied index.
 pub(crate) fn applied_index(db: &Db) -> Result<Option<u64>, DbError> {
     let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
     Ok(applied.last.map(|last| last.index))
 }
 
-/// The last entry that is known to be committed.
-///
-/// Where this node alone votes, that is the last one in its log: durable here is durable in the majority.
+/// Returns the last entry known to be committed. For the only voter, that is the last entry of its log.
 fn committed(db: &Arc<Db>, node: u64, applied: &AppliedRecord, next: u64) -> Result<Option<u64>, DbError> {
     let known = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))?.map(|id| id.index);
     let memberships = memberships(db, applied, next)?;

@@ -1,4 +1,4 @@
-//! Reads content that is stored in chunks. Whoever reads rows from outside the store gets it whole, as [`Row::Text`].
+//! Reassembles chunked content. Readers outside the store always get a whole [`Row::Text`].
 
 use crate::storage::db::TxnError;
 use crate::storage::rows::{self, LatestRows};
@@ -23,7 +23,7 @@ pub(crate) fn each_joined<E>(
 ) -> Result<Result<(), E>, TxnError> {
     let settled = Waiting::default();
     let all = LatestRows::new(&settled, txn)?;
-    // The outer error is one of reading, the inner one that of `see`.
+    // The outer error is a read error; the inner one comes from `visit`.
     let seen = rows::each(txn, |change| match &change.row {
         Some(Row::Chunked(_)) => {
             let row = joined_row(&all, &change.key).map_err(Err)?;

@@ -1,10 +1,9 @@
-//! The file: opening it, one transaction at a time, closing it.
+//! The data file and its transactions.
 //!
-//! **The prefix rule**, on which everything else rests: transactions are strictly one after the other, and
-//! what a crash leaves in the file is the state after *some* transaction, not before the last one that was
-//! committed as [`Durability::Immediate`]. Log and rows are in the same file, so a transaction that need not
-//! be durable by itself may be committed as [`Durability::None`], which costs no fsync: after a crash it is
-//! either there or cleanly missing together with everything that came later.
+//! **The prefix rule:** transactions are serial, and a crash leaves the state after *some* transaction, no
+//! earlier than the last one committed with [`Durability::Immediate`]. Log and rows share the file, so other
+//! transactions can use [`Durability::None`] and skip the fsync: after a crash such a transaction is either
+//! present, or missing together with all later ones.
 
 mod flush;
 mod open;
@@ -35,16 +34,15 @@ const CACHE: usize = if cfg!(test) { 0 } else { 16 << 20 };
 pub(crate) struct Db {
     path: PathBuf,
     copies: Copies,
-    /// Which file that is; another one of this name is not ours. None where it is no file of the system's.
+    /// Detects that the file was replaced. `None` for other storage backends.
     file: Mutex<Option<FileId>>,
-    /// none once closed
+    /// None once closed.
     database: RwLock<Option<Database>>,
     corruption: CorruptionFlag,
     /// `None` once closed, and if the file is only inspected
     commit_counter: Mutex<Option<CommitCounter>>,
-    /// commands in quarantine, as they were last counted
+    /// Cached number of quarantined commands.
     quarantined: AtomicU64,
-    /// what rows of the file are about to become
     late: Late,
 }
 
@@ -65,8 +63,7 @@ impl Db {
         self.commit_counter.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the file is still the one that is found under its name. What is written to one that was deleted is lost
-    /// with the process.
+    /// Returns whether the path still names the open file. Writes to a deleted file are lost on exit.
     pub(crate) fn is_in_place(&self) -> bool {
         let file = *self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(file) = file else { return true };
@@ -86,7 +83,7 @@ impl Db {
         self.write_file(durability, work)
     }
 
-    /// [`Db::write`] for what has nothing to do with rows, some of which may be late.
+    /// Like [`Db::write`], but does not flush the write-back cache. Not for rows.
     pub(crate) fn write_file<T>(
         &self,
         durability: Durability,
@@ -117,7 +114,7 @@ impl Db {
         self.read_file(work)
     }
 
-    /// [`Db::read`] for what has nothing to do with rows, some of which may be late.
+    /// Like [`Db::read`], but does not flush the write-back cache. Not for rows.
     pub(crate) fn read_file<T>(
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError>,
@@ -132,7 +129,6 @@ impl Db {
         Ok(View { db: self.clone(), txn })
     }
 
-    /// Runs `work` while nobody else reads or writes.
     pub(crate) fn alone<T>(
         &self,
         work: impl FnOnce(&mut Database) -> Result<T, TxnError>,
@@ -144,7 +140,7 @@ impl Db {
         }
     }
 
-    /// Length of the file; 0 where it cannot be told.
+    /// Returns the file length, or 0 if unknown.
     pub(crate) fn bytes(&self) -> u64 {
         std::fs::metadata(&self.path).map_or(0, |file| file.len())
     }
@@ -160,7 +156,6 @@ impl Db {
         if self.corruption.get().is_some() { Ok(()) } else { closed.and(settled) }
     }
 
-    /// The snapshots of the file.
     pub(crate) fn copies(&self) -> &Copies {
         &self.copies
     }
@@ -213,7 +208,6 @@ fn count_commit(txn: &WriteTransaction) -> Result<u64, TxnError> {
     Ok(number)
 }
 
-/// Which file it is, whatever it is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FileId {
     device: u64,
@@ -227,7 +221,7 @@ impl FileId {
     }
 }
 
-/// The state at one moment.
+/// A point-in-time view of the file.
 #[derive(Debug)]
 pub(crate) struct View {
     db: Arc<Db>,
@@ -244,7 +238,7 @@ impl View {
     }
 }
 
-/// Runs `work`, which waits for the disk, on a thread that may.
+/// Runs `work` on the blocking thread pool.
 pub(crate) async fn blocking<T: Send + 'static>(
     db: &Arc<Db>,
     work: impl FnOnce(&Arc<Db>) -> Result<T, DbError> + Send + 'static,

@@ -1,10 +1,10 @@
-//! Why the file could not be read or written.
+//! Storage errors.
 
 use crate::error::OpenError;
 use std::io;
 use std::path::PathBuf;
 
-/// Of a whole transaction, with the name of the file.
+/// A failed transaction, with the file name.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DbError {
     #[error("{path}: {source}")]
@@ -13,7 +13,7 @@ pub(crate) enum DbError {
     Undecodable { path: String, what: String, reason: String },
     #[error("{path} is closed")]
     Closed { path: String },
-    #[error("{path}: work on the file ended early: {reason}")]
+    #[error("{path}: storage task was interrupted: {reason}")]
     Interrupted { path: String, reason: String },
     #[error("{path} is damaged: {reason}")]
     Corrupt { path: PathBuf, reason: String },
@@ -56,7 +56,7 @@ impl From<DbError> for OpenError {
     }
 }
 
-/// Of a file beside the data.
+/// Wraps an I/O error of an auxiliary file.
 pub(crate) fn broken(error: io::Error) -> TxnError {
     TxnError::from(redb::StorageError::from(error))
 }

@@ -1,4 +1,4 @@
-//! What is stored as JSON: writing it, reading it, and the rows of `meta`.
+//! JSON encoding of stored values, and access to the `meta` table.
 
 use crate::schema::tables::META;
 use crate::storage::db_error::TxnError;
@@ -6,7 +6,7 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A table in which rows of `meta` can be read: of a read or of a write transaction.
+/// A read or write transaction that can read `meta`.
 pub(crate) trait Txn {
     /// The bytes under `key`.
     fn meta(&self, key: &str) -> Result<Option<Vec<u8>>, TxnError>;

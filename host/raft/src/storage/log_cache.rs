@@ -1,21 +1,19 @@
-//! The newest entries of the log, in memory: what was just written is applied, and sent to other members, right after that, and
-//! whoever waits for it would wait for the file once more.
+//! Cache of the newest log entries, which are applied and replicated right after they are written.
 
 use crate::types::Entry;
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Bytes that they take in the log, at most: a few of the largest.
+/// Holds a few of the largest entries.
 const MOST: usize = 1 << 20;
 
-/// See the module. They are in the file, too.
 #[derive(Debug, Default)]
 pub(crate) struct Recent(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
-    /// in order and without a gap, each with its bytes in the log
+    /// In order and without a gap, each with its bytes in the log.
     all: VecDeque<(Entry, usize)>,
     bytes: usize,
 }
@@ -25,7 +23,7 @@ impl Recent {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// These were written, in the place of all from the first one on.
+    /// Adds entries, replacing any from the first new index on.
     pub(crate) fn append(&self, new: Vec<(Entry, usize)>) {
         let Some(first) = new.first().map(|(entry, _)| entry.log_id.index) else { return };
         let mut entries = self.entries();
@@ -40,7 +38,6 @@ impl Recent {
         }
     }
 
-    /// The log begins after this one now.
     pub(crate) fn purge(&self, upto: u64) {
         let mut entries = self.entries();
         while entries.all.front().is_some_and(|(first, _)| first.log_id.index <= upto) {
@@ -48,12 +45,12 @@ impl Recent {
         }
     }
 
-    /// The log ends before this one now.
     pub(crate) fn truncate(&self, since: u64) {
         self.entries().truncate(since);
     }
 
-    /// Entries of `range`, as long as they fit into `most` bytes, but at least one; none where some of `range` are not here.
+    /// Returns the entries of `range` that fit into `limit` bytes, but at least one. Returns `None` unless
+    /// the whole range is cached.
     pub(crate) fn get(&self, range: (Bound<u64>, Bound<u64>), most: usize) -> Option<Vec<Entry>> {
         let (Bound::Included(start), Bound::Excluded(end)) = range else { return None };
         let entries = self.entries();

@@ -24,26 +24,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Entries are handed to replication in portions of about this many bytes: little enough for signs of life to get
-/// between them on a slow line.
+/// Small enough for heartbeats to interleave on a slow link.
 const PORTION: usize = 512 << 10;
-/// Bytes by which the log may outgrow its bound with each start.
+/// The log may exceed its size limit by this much per start.
 const UNMEASURED: u64 = 256 << 10;
 
 /// The log and the vote of this node. Clones are the same log.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     db: Arc<Db>,
-    /// Known to be committed, but not yet written. It goes along with the next append: alone it is not worth
-    /// a transaction, since all it saves is that a restarted member of a cluster waits for its leader before
-    /// it applies the newest entries again.
+    /// Commit index to be written with the next append. It only saves a restarted member from waiting for the
+    /// leader, which is not worth a transaction.
     committed: Arc<Mutex<Option<LogIdRecord>>>,
-    /// the last entry that Raft has purged, which the file may still have
+    /// The last entry that Raft has purged, which the file may still have.
     purged: Arc<Mutex<Option<LogId>>>,
-    /// since when the disk is waited for
     writing: Arc<Mutex<Option<Instant>>>,
     sizes: Arc<Sizes>,
-    /// whether they include the entries that were there before this
+    /// Whether `sizes` includes the entries from before this start.
     is_measured: Arc<AtomicBool>,
     recent: Arc<Recent>,
 }
@@ -61,8 +58,8 @@ impl LogStore {
         }
     }
 
-    /// Finds out, once, how large the log is that the file had. That reads all of it, so it is put off until it has grown by
-    /// [`UNMEASURED`]: it was within its bounds before.
+    /// Measures the existing log once. This reads all of it, so it is deferred until the log has grown by
+    /// [`UNMEASURED`].
     pub(crate) async fn measure(&self) -> Result<(), DbError> {
         if self.is_measured.load(Ordering::Relaxed) || self.sizes.after(None) < UNMEASURED {
             return Ok(());
@@ -82,17 +79,15 @@ impl LogStore {
         Ok(())
     }
 
-    /// How large the log is.
     pub(crate) fn sizes(&self) -> &Sizes {
         &self.sizes
     }
 
-    /// How long the disk has been waited for, if it is now.
     pub(crate) fn writing_for(&self) -> Option<Duration> {
         self.writing.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
     }
 
-    /// Runs `work`, which Raft's task waits for.
+    /// Runs `work` in a durable transaction, tracking how long it blocks Raft.
     async fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError> + Send + 'static,
@@ -218,7 +213,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let is_applied = applied.last.is_some_and(|last| last.index >= upto.index);
             if is_applied { purge(txn, upto.into()) } else { Ok(()) }
         };
-        // Not beside rows that are late: they are made again from these entries.
+        // Flushes first: dirty rows would be replayed from these entries.
         let done = blocking(&self.db, move |db| db.write(Durability::None, cut)).await;
         done.map_err(|error| StorageIOError::write_logs(any(&error)))?;
         *self.purged() = Some(upto);
@@ -237,7 +232,7 @@ impl Sizes {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes those of `found` that are before all that were appended.
+    /// Adds the entries of `found` that precede all appended ones.
     fn prepend(&self, mut found: VecDeque<(u64, usize)>) {
         let mut all = self.all();
         found.retain(|(index, _)| all.front().is_none_or(|(first, _)| index < first));
@@ -248,7 +243,7 @@ impl Sizes {
     fn append(&self, new: Vec<(u64, usize)>) {
         let mut all = self.all();
         if let Some((first, _)) = new.first() {
-            // an entry that is written again takes the place of the first one
+            // A rewritten entry replaces the old one.
             let kept = all.partition_point(|(index, _)| index < first);
             all.truncate(kept);
         }
@@ -274,8 +269,7 @@ impl Sizes {
         newer.map(|(_, bytes)| *bytes as u64).sum()
     }
 
-    /// Up to which entry the log has to go, if what is left of the entries up to `end` is to be no more than `most`
-    /// bytes.
+    /// Returns the index to purge up to, so that at most `limit` bytes up to `end` remain.
     pub(crate) fn surplus(&self, end: u64, most: u64) -> Option<u64> {
         let all = self.all();
         let mut kept = 0;
@@ -288,7 +282,7 @@ impl Sizes {
     }
 }
 
-/// Entries of `range`, as long as they fit into `most` bytes, but at least one.
+/// Returns the entries of `range` that fit into `limit` bytes, but at least one.
 pub(crate) fn entries(
     txn: &ReadTransaction,
     range: (Bound<u64>, Bound<u64>),
@@ -326,7 +320,6 @@ pub(crate) fn purge(txn: &WriteTransaction, upto: LogIdRecord) -> Result<(), Txn
     Ok(())
 }
 
-/// What the log holds.
 pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, TxnError> {
     let purged = get_meta::<LogIdRecord>(txn, meta::PURGED)?.map(LogId::from);
     let last = match txn.open_table(LOG)?.last()? {
@@ -336,7 +329,7 @@ pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, T
     Ok(LogState { last_purged_log_id: purged, last_log_id: last })
 }
 
-/// Answers the entries with their sizes.
+/// Returns the entries with their sizes.
 fn insert(
     txn: &WriteTransaction,
     entries: Vec<Entry>,
@@ -358,7 +351,7 @@ fn insert(
     Ok(written)
 }
 
-/// redb takes a range that ends before it starts for a mistake.
+/// redb rejects reversed ranges.
 fn is_empty((start, end): (Bound<u64>, Bound<u64>)) -> bool {
     let first = match start {
         Bound::Included(first) => first,

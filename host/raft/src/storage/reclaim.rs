@@ -12,10 +12,10 @@ const ROW_FRAMING: u64 = 8;
 /// Sizes in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contents {
-    /// a snapshot of the rows as they are
+    /// A snapshot of the rows as they are.
     pub(crate) rows: u64,
     pub(crate) log: u64,
-    /// the current snapshot
+    /// The current snapshot.
     pub(crate) snapshot: u64,
 }
 
@@ -46,8 +46,8 @@ impl Db {
         Ok(self.disk_usage().saturating_sub(stats.allocated_pages() * stats.page_size() as u64))
     }
 
-    /// Moves pages to the front of the file and cuts off the rest. Nobody reads or writes meanwhile. Returns false if a backup or
-    /// a snapshot is reading the file.
+    /// Compacts the file, blocking all reads and writes. Returns `false` if a backup or snapshot is reading
+    /// it.
     pub(crate) fn compact(&self) -> Result<bool, DbError> {
         self.alone(|database| match database.compact() {
             Ok(_) => Ok(true),

@@ -18,7 +18,7 @@ use std::cell::Cell;
 use std::ops::{Range, RangeFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// The rows as they are: what is late, over what the file has.
+/// The latest rows: the write-back cache layered over the file.
 pub(crate) struct LatestRows<'a> {
     waiting: &'a Waiting,
     txn: &'a ReadTransaction,
@@ -30,7 +30,6 @@ impl<'a> LatestRows<'a> {
         Ok(Self { waiting, txn, file: txn.open_table(ROWS)? })
     }
 
-    /// What they contain.
     pub(crate) fn applied(&self) -> Result<AppliedRecord, TxnError> {
         self.waiting.applied(self.txn)
     }
@@ -85,7 +84,7 @@ fn of(layer: &Layer, range: &Range<Vec<u8>>) -> impl Iterator<Item = (Vec<u8>, b
     layer.range(range.clone()).map(|(key, value)| (key.clone(), value.is_some()))
 }
 
-/// The keys of two layers, in order. Where both know one, the upper one is right.
+/// Merges the sorted keys of two layers; the upper one wins.
 fn over(
     upper: impl Iterator<Item = (Vec<u8>, bool)>,
     lower: impl Iterator<Item = KeyOf>,
@@ -109,19 +108,19 @@ fn there(keys: impl Iterator<Item = KeyOf>, most: usize) -> Result<Vec<RowKey>, 
     there.take(most).map(|key| key_of(&key?.0)).collect()
 }
 
-/// The rows while entries are applied: what these change is seen by those that come after.
+/// The rows while entries are applied. Later commands see earlier changes.
 pub(crate) struct OpenRows<'a> {
     before: &'a LatestRows<'a>,
     new: Layer,
-    /// no record of the past has a lower number
+    /// Lower bound for history record numbers.
     oldest_past: Cell<u64>,
-    /// as these entries leave them, not encoded yet: every change of a configuration reads and writes them
+    /// Held decoded, since every configuration change reads and writes them.
     counters: Option<Change>,
-    /// whether the file is being read at this moment
+    /// Whether the file is being read at this moment.
     reading: Cell<bool>,
 }
 
-/// What a command did, or why it could do nothing.
+/// A command's result and changes, or the reason to quarantine it.
 pub(crate) type Ran = Result<(Reply, Vec<Change>), String>;
 
 impl<'a> OpenRows<'a> {
@@ -130,14 +129,14 @@ impl<'a> OpenRows<'a> {
         Self { before, new: Layer::new(), oldest_past, counters: None, reading: Cell::new(false) }
     }
 
-    /// Decides what `command` does, and does it. Where it can do nothing, nothing has changed.
+    /// Runs `command`. A failed command changes nothing.
     pub(crate) fn run(&mut self, command: &Command) -> Result<Ran, TxnError> {
         let (reply, changes) = match guarded(&self.reading, || apply(&*self, command)) {
             Ok(decided) => decided?,
             Err(reason) => return Ok(Err(reason)),
         };
         let counts = |change: &&Change| matches!(change.key, RowKey::ConfigCounters);
-        // all of them before the first counts
+        // Encode all changes before staging any.
         let stored: Result<Vec<Stored>, TxnError> =
             changes.iter().filter(|change| !counts(change)).map(stored).collect();
         match stored {
@@ -153,7 +152,6 @@ impl<'a> OpenRows<'a> {
         Ok(Ok((reply, changes)))
     }
 
-    /// What is left of it, if the rows contain `applied` now.
     pub(crate) fn finish(mut self, applied: AppliedRecord) -> Result<Applying, TxnError> {
         self.new.extend(self.counters.as_ref().map(stored).transpose()?);
         Ok(Applying { rows: self.new, applied, oldest_past: self.oldest_past.get() })
@@ -171,7 +169,7 @@ impl<'a> OpenRows<'a> {
     }
 }
 
-/// A row as it is stored: none removes it.
+/// An encoded key and row; `None` is a deletion.
 pub(crate) type Stored = (Vec<u8>, Option<Vec<u8>>);
 
 pub(crate) fn stored(change: &Change) -> Result<Stored, TxnError> {
@@ -180,18 +178,18 @@ pub(crate) fn stored(change: &Change) -> Result<Stored, TxnError> {
     Ok((key, value))
 }
 
-/// What the rules answer, or how they broke: the one command must not stop the node at this and every later start.
-/// A break while the table was read is the storage's, and goes on.
+/// Catches a panic in `rules`, so that one command cannot crash every start. Panics while reading the file
+/// propagate.
 fn guarded<T>(reading: &Cell<bool>, rules: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(rules)).map_err(|broke| match reading.get() {
         true => resume_unwind(broke),
-        false => format!("the rules broke on it: {}", said(broke.as_ref())),
+        false => format!("applying it panicked: {}", said(broke.as_ref())),
     })
 }
 
 fn said(broke: &(dyn Any + Send)) -> &str {
     let text = broke.downcast_ref::<&str>().copied();
-    text.or_else(|| broke.downcast_ref::<String>().map(String::as_str)).unwrap_or("without a word")
+    text.or_else(|| broke.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
 impl Rows for OpenRows<'_> {
@@ -230,7 +228,7 @@ impl Rows for OpenRows<'_> {
     }
 }
 
-/// The highest level of the commands that made the rows, as far as can be told from them.
+/// Returns the highest command level that the rows show evidence of.
 pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     let rows = txn.open_table(ROWS)?;
     let holds = |from: RangeFrom<Vec<u8>>| {
@@ -245,14 +243,14 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     })
 }
 
-/// Whether records of the past are appended.
+/// Returns whether history records are appended.
 fn appends(rows: &impl ReadableTable<&'static [u8], &'static [u8]>) -> Result<bool, TxnError> {
     let key = row_key(&RowKey::ConfigCounters);
     let row = rows.get(key.as_slice())?.map(|value| row_of(&key, value.value())).transpose()?;
     Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.appends))
 }
 
-/// Shows every row, in order, as the change that would make it. Ends at the first that `see` refuses.
+/// Visits every row in key order, stopping at the first error.
 pub(crate) fn each<E>(
     txn: &ReadTransaction,
     mut see: impl FnMut(&Change) -> Result<(), E>,
@@ -317,7 +315,7 @@ mod tests {
         let reading = Cell::new(false);
         assert_eq!(guarded(&reading, || 7), Ok(7));
         let broke = guarded(&reading, || panic!("attempt to add with {}", "overflow"));
-        assert_eq!(broke, Err::<(), _>("the rules broke on it: attempt to add with overflow".to_owned()));
+        assert_eq!(broke, Err::<(), _>("applying it panicked: attempt to add with overflow".to_owned()));
         let in_storage = catch_unwind(AssertUnwindSafe(|| {
             guarded(&reading, || {
                 reading.set(true);

@@ -1,4 +1,4 @@
-//! The file becomes smaller when its contents have.
+//! Compacts a mostly empty data file at startup.
 
 use crate::schema::records::SnapshotRecord;
 use crate::schema::tables::meta;
@@ -6,18 +6,16 @@ use crate::storage::db::{Db, DbError, get_meta};
 
 /// A smaller file is not worth the time.
 const LEAST: u64 = 64 << 20;
-/// How many times its contents a file has before it is made smaller. It grows by doubling, so half of it may be room that
-/// new data are about to take.
+/// The file grows by doubling, so half of it may be about to be used.
 const TIMES: u64 = 4;
-/// How many times their bytes rows take in their pages.
+/// Ratio of page space to row bytes.
 const IN_PAGES: u64 = 2;
 
 impl Db {
-    /// Gives back to the disk what nothing uses any more, where that is most of the file. Nobody reads or writes meanwhile, so
-    /// it is for a start.
+    /// Compacts the file if most of it is unused. Blocks all access, so call it at startup.
     pub(crate) fn shrink(&self) -> Result<(), DbError> {
         let record: Option<SnapshotRecord> = self.read(|txn| get_meta(txn, meta::COPY))?;
-        // To look takes time with everything in the file. Until the first snapshot nothing was taken out of the log.
+        // Measuring reads the whole file, and nothing is purged before the first snapshot.
         let Some(record) = record else { return Ok(()) };
         let before = self.bytes();
         if before < LEAST + TIMES * IN_PAGES * record.bytes {
@@ -27,15 +25,15 @@ impl Db {
             let txn = database.begin_write()?;
             let stats = txn.stats()?;
             txn.abort()?;
-            // Whole pages: what texts of 2 KB leave over within theirs is nearly half, and stays.
+            // Count whole pages: 2 KB values waste nearly half a page, which compaction cannot free.
             let used = stats.allocated_pages() * stats.page_size() as u64;
             if used < before / TIMES {
-                tracing::info!(bytes = before, used, "makes the data file smaller, which takes a moment");
+                tracing::info!(bytes = before, used, "compacting the data file");
                 database.compact()?;
             }
             Ok(())
         })?;
-        tracing::debug!(before, after = self.bytes(), "the data file was looked at");
+        tracing::debug!(before, after = self.bytes(), "checked the data file for unused space");
         Ok(())
     }
 }

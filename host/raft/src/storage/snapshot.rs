@@ -1,15 +1,14 @@
-//! Snapshots: a consistent copy of the rows, in a file of its own beside the data.
+//! Snapshots: consistent copies of the rows, in separate files.
 //!
-//! A copy is made from a view of the data, row by row, so that writes go on meanwhile and its size is no matter for memory.
-//! The record in the data file says which copy is the current one; a copy of any other number is what a crash left, and goes
-//! with the next one. A copy that is missing, as where a folder was copied without it, is made again: nothing is in it that
-//! is not in the rows.
+//! A snapshot is streamed from a read view, so writes continue and memory use is constant. The data file
+//! records which one is current; others are crash leftovers and are deleted with the next one. A missing
+//! snapshot is rebuilt from the rows.
 //!
-//! Layout: `MUSTROW1`, the number of rows (u64), then for each row its key and its JSON, each after its length
-//! (u32). Numbers are little-endian. That is also what members send each other.
+//! Layout, also on the wire: `MUSTROW1`, the number of rows (u64), then each row's key and JSON, each
+//! prefixed by its length (u32). Numbers are little-endian.
 //!
-//! The CRC-32 of the file is the last part of the snapshot's id, so that the receiver can verify it. Older releases treat the id
-//! as opaque and pass it on; the snapshots that they make have no checksum in theirs.
+//! The snapshot id ends with the file's CRC-32, which the receiver verifies. Older releases treat the id as
+//! opaque, and their own ids have no checksum.
 
 use crate::schema::records::{AppliedRecord, SnapshotRecord};
 use crate::schema::tables::{META, ROWS, SNAPSHOT, meta};
@@ -47,10 +46,10 @@ pub(crate) fn write(txn: &ReadTransaction, out: &mut impl Write) -> Result<(), T
 /// A row as stored: key and value.
 pub(crate) type StoredRow = (Vec<u8>, Vec<u8>);
 
-/// The rows of a copy, one after the other.
+/// Streams the rows of a snapshot.
 pub(crate) struct Reader<R> {
     input: BufReader<R>,
-    /// that are still to come
+    /// Rows remaining.
     rows: u64,
 }
 
@@ -59,27 +58,27 @@ impl<R: Read> Reader<R> {
         let mut input = BufReader::with_capacity(BUFFER, input);
         let (magic, rows) = (take(&mut input)?, take(&mut input)?);
         if magic != *MAGIC {
-            return Err(incomplete("it begins with something else"));
+            return Err(incomplete("wrong magic number"));
         }
         Ok(Self { input, rows: u64::from_le_bytes(rows) })
     }
 
-    /// The next one. After the last one there has to be nothing else.
+    /// Returns the next row. Trailing data is an error.
     pub(crate) fn next(&mut self) -> Result<Option<StoredRow>, TxnError> {
         if self.rows == 0 {
             let more = self.input.by_ref().bytes().next().transpose().map_err(broken)?;
-            return more.map_or(Ok(None), |_| Err(incomplete("it goes on after its last row")));
+            return more.map_or(Ok(None), |_| Err(incomplete("trailing data after the last row")));
         }
         self.rows -= 1;
         Ok(Some((self.part()?, self.part()?)))
     }
 
-    /// Grows with what is there, not with what is announced.
+    /// Allocates as data is read, without trusting the announced length.
     fn part(&mut self) -> Result<Vec<u8>, TxnError> {
         let length = u32::from_le_bytes(take(&mut self.input)?);
         let mut part = Vec::new();
         self.input.by_ref().take(length.into()).read_to_end(&mut part).map_err(broken)?;
-        if part.len() as u64 == u64::from(length) { Ok(part) } else { Err(incomplete("it ends too early")) }
+        if part.len() as u64 == u64::from(length) { Ok(part) } else { Err(incomplete("truncated")) }
     }
 }
 
@@ -87,7 +86,7 @@ fn take<const N: usize>(input: &mut impl Read) -> Result<[u8; N], TxnError> {
     let mut bytes = [0; N];
     match input.read_exact(&mut bytes) {
         Ok(()) => Ok(bytes),
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(incomplete("it ends too early")),
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(incomplete("truncated")),
         Err(error) => Err(broken(error)),
     }
 }
@@ -96,7 +95,8 @@ fn incomplete(why: &str) -> TxnError {
     TxnError::undecodable("a snapshot", format!("not a complete snapshot of format 1: {why}"))
 }
 
-/// Copies the rows of `view` and makes the copy the current snapshot, unless one that covers more has become it meanwhile.
+/// Copies the rows of `view` and makes that the current snapshot, unless a newer one was installed in the
+/// meantime.
 pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File), DbError> {
     let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
     let before = db.read(last_generation)?;
@@ -120,9 +120,8 @@ pub(crate) fn build(db: &Arc<Db>, view: &View) -> Result<(SnapshotRecord, File),
     Ok((record, file))
 }
 
-/// Makes a copy that arrived the current snapshot of `txn`, under the id that its maker gave it.
-///
-/// `digest` is that of the bytes that were installed. Fails if the id has another checksum.
+/// Makes a received snapshot current, under the sender's id. Fails if the checksum in the id differs from
+/// `digest`.
 pub(crate) fn adopt(
     txn: &WriteTransaction,
     copies: &Copies,
@@ -139,7 +138,7 @@ pub(crate) fn adopt(
     Ok(record)
 }
 
-/// There is none any more: the next start makes one.
+/// Drops the current snapshot; the next start builds one.
 pub(crate) fn forget(txn: &WriteTransaction) -> Result<(), TxnError> {
     txn.open_table(SNAPSHOT)?.retain(|_, _| false)?;
     let mut records = txn.open_table(META)?;
@@ -148,14 +147,14 @@ pub(crate) fn forget(txn: &WriteTransaction) -> Result<(), TxnError> {
     Ok(())
 }
 
-/// Removes what `record` has replaced. What cannot be removed now is in nobody's way.
+/// Removes older snapshot files. Failure is harmless.
 pub(crate) fn tidy(db: &Db, record: &SnapshotRecord) {
     if let Err(error) = db.copies().clear(record.generation) {
         tracing::debug!(%error, "an old snapshot could not be removed");
     }
 }
 
-/// The current snapshot; none where there is none, or its file has gone.
+/// Returns the current snapshot, if its file is intact.
 pub(crate) fn current(db: &Db) -> Result<Option<(SnapshotRecord, File)>, DbError> {
     let mut found = db.read(recorded)?;
     while let Some(this) = found {
@@ -168,7 +167,7 @@ pub(crate) fn current(db: &Db) -> Result<Option<(SnapshotRecord, File)>, DbError
     Ok(None)
 }
 
-/// The current snapshot, unless release 0.1.0 made a newer one in its own way: that one is made again.
+/// Returns the current record, or `None` if release 0.1.0 has since stored a snapshot in the data file.
 fn recorded(txn: &impl Txn) -> Result<Option<SnapshotRecord>, TxnError> {
     if txn.meta(meta::SNAPSHOT)?.is_some() { Ok(None) } else { get_meta(txn, meta::COPY) }
 }

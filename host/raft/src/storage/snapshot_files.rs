@@ -1,4 +1,4 @@
-//! The files beside the data that hold copies of its rows.
+//! Snapshot files next to the data file.
 
 use crate::schema::records::SnapshotRecord;
 use crate::space::free_space::folder;
@@ -10,19 +10,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bytes that are read at a time.
 const BUFFER: usize = 256 << 10;
 
-/// Where copies of the rows of a data file are.
 #[derive(Debug)]
 pub(crate) struct Copies {
     data: PathBuf,
-    /// the highest number that was given out: one copy may be made while another one arrives
+    /// Highest generation allocated. One snapshot may be built while another is received.
     last: AtomicU64,
 }
 
 impl Copies {
-    /// Beside the data file at `path`.
     pub(crate) fn beside(path: &Path) -> Self {
         Self { data: path.to_owned(), last: AtomicU64::new(0) }
     }
@@ -40,7 +37,7 @@ impl Copies {
         self.last.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Creates the copy that follows generation `current`, lets `write` fill it, and makes it durable.
+    /// Creates the snapshot after generation `current`, lets `write` fill it, and syncs it.
     pub(crate) fn create(
         &self,
         current: u64,
@@ -57,13 +54,13 @@ impl Copies {
             file.sync_all().and_then(|()| sync_parent(&path)).and_then(|()| file.rewind()).map_err(broken)
         });
         if synced.is_err() {
-            // Frees its space. The first error is the one that counts.
+            // Free its space, but report the first error.
             let _ = fs::remove_file(path);
         }
         synced.map(|()| (generation, digest, file))
     }
 
-    /// Makes `arrived` the durable copy that follows generation `current`, and returns its generation.
+    /// Makes `received` the durable snapshot after generation `current`, and returns its generation.
     pub(crate) fn adopt(&self, current: u64, mut arrived: &File) -> Result<u64, TxnError> {
         let (incoming, own) = (self.incoming_path(), arrived.metadata().map_err(broken)?);
         if !fs::metadata(&incoming).is_ok_and(|named| (named.dev(), named.ino()) == (own.dev(), own.ino())) {
@@ -81,7 +78,7 @@ impl Copies {
         Ok(generation)
     }
 
-    /// The copy that `record` speaks of; none where it is gone or damaged.
+    /// Opens the snapshot of `record`. Returns `None` if it is missing or corrupt.
     pub(crate) fn open(&self, record: &SnapshotRecord) -> Result<Option<File>, TxnError> {
         let mut file = match File::open(self.path(record.generation)) {
             Ok(file) => file,
@@ -92,11 +89,11 @@ impl Copies {
         if (found.bytes, Some(found.checksum)) == (record.bytes, record.checksum) {
             return Ok(Some(file));
         }
-        tracing::error!(file = %self.path(record.generation).display(), "a snapshot is damaged, and not used");
+        tracing::error!(file = %self.path(record.generation).display(), "a snapshot is damaged; ignoring it");
         Ok(None)
     }
 
-    /// A file for a copy that arrives in pieces.
+    /// Creates the file for an incoming snapshot.
     pub(crate) fn receive(&self) -> io::Result<File> {
         self.discard_incoming();
         File::options().read(true).write(true).create_new(true).open(self.incoming_path())
@@ -108,7 +105,7 @@ impl Copies {
         let _ = fs::remove_file(self.incoming_path());
     }
 
-    /// Returns the generation and path of every copy.
+    /// Returns the generation and path of every snapshot.
     pub(crate) fn list(&self) -> io::Result<Vec<(u64, PathBuf)>> {
         let mut copies = Vec::new();
         let Some(stem) = self.data.file_stem().and_then(|stem| stem.to_str()) else { return Ok(copies) };
@@ -123,14 +120,13 @@ impl Copies {
         Ok(copies)
     }
 
-    /// Removes all copies before that of `generation`.
     pub(crate) fn clear(&self, generation: u64) -> io::Result<()> {
         let mut older = self.list()?.into_iter().filter(|(number, _)| *number < generation);
         older.try_for_each(|(_, path)| fs::remove_file(path))
     }
 }
 
-/// Length and CRC-32 of a copy.
+/// Length and CRC-32 of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Digest {
     pub(crate) bytes: u64,

@@ -1,12 +1,11 @@
-//! Rows that were changed and are not in the file yet. The file writes them: see `db`.
+//! Write-back cache for applied rows; `db` flushes it.
 //!
-//! A changed row costs a page of the file, and what hundreds of clients change lies all over it. So entries are applied to
-//! memory first, and what they changed is written together, in the order of the keys, before it becomes much: a page that many
-//! changes hit is written once, and the log, which everybody waits for, shares its fsync with fewer of them.
+//! Changes of many clients are scattered over the file and cost a page each. Flushing them together in key
+//! order writes a hot page once, and leaves fewer pages for the log's fsync.
 //!
-//! Nothing depends on it but time. The log holds every entry of these rows, durably, and what the rows in the file contain
-//! is in the file, too ([`meta::APPLIED`]): after a crash the rest is applied again, as `recover` does for a transaction that a
-//! crash took back. An entry leaves the log only when a snapshot has its rows, and that is made of the file.
+//! Only performance depends on it. The log is durable and the file records what its rows contain
+//! ([`meta::APPLIED`]), so `recover` replays the rest after a crash. Entries are purged only once a snapshot,
+//! built from the file, covers them.
 
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{meta, numbered};
@@ -16,68 +15,63 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
-/// Pages of the file that may wait to be changed. To write them takes tens of milliseconds, in which nothing else is written.
+/// Flushing this many takes tens of milliseconds and blocks other writes.
 const MOST_PAGES: usize = 4_096;
-/// Bytes of keys and values of the changes that wait at most. It bounds what a start applies again, too.
+/// Limit for keys and values. Also bounds the replay after a crash.
 const MOST_BYTES: usize = 2 << 20;
 /// Bytes of rows that fill a page.
 const PAGE: usize = 4 << 10;
-/// Bytes of the file that a page may take, with its part of those above.
+/// Includes the page's share of branch pages.
 const COST: u64 = 8 << 10;
 
-/// Rows as they are stored, by key; none where one was removed.
+/// Encoded rows by key; `None` marks a deletion.
 pub(crate) type Layer = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-/// What entries that were applied together have left.
+/// The result of applying a batch of entries.
 #[derive(Debug, Default)]
 pub(crate) struct Applying {
     pub(crate) rows: Layer,
-    /// what all rows contain with these
     pub(crate) applied: AppliedRecord,
-    /// no record of the past has a lower number
+    /// Lower bound for history record numbers.
     pub(crate) oldest_past: u64,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Late {
-    /// pages that may wait
     most: usize,
-    /// nothing may wait at the moment
     hurries: AtomicBool,
     turn: Mutex<()>,
     waiting: RwLock<Waiting>,
 }
 
-/// Held by who applies entries or writes what is late.
-pub(crate) struct Turn<'a>(#[expect(dead_code, reason = "ends with it")] MutexGuard<'a, ()>);
+/// Held while applying entries or flushing.
+pub(crate) struct Turn<'a>(#[expect(dead_code, reason = "held as a guard")] MutexGuard<'a, ()>);
 
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     pub(crate) rows: Layer,
-    /// how many of them may have a page of their own
+    /// Number of rows that may each dirty a separate page.
     scattered: usize,
-    /// of all changes, also of those that a later one has replaced
+    /// Includes overwritten changes.
     bytes: usize,
-    /// what all rows contain with these; none where the file says it
+    /// `None` if the file is up to date.
     pub(crate) applied: Option<AppliedRecord>,
-    /// no record of the past has a lower number
+    /// Lower bound for history record numbers.
     pub(crate) oldest_past: u64,
 }
 
 impl Late {
-    /// Of a file that has this reserve of bytes on its disk: what waits has to find room when nothing else does.
+    /// Sizes the cache so that a flush fits into the disk's `reserve` bytes.
     pub(crate) fn within(reserve: u64) -> Self {
         let most = usize::try_from(reserve / 2 / COST).map_or(MOST_PAGES, |most| most.min(MOST_PAGES));
         Self { most, hurries: AtomicBool::new(false), turn: Mutex::default(), waiting: RwLock::default() }
     }
 
-    /// Says whether the disk is short of room: then rows are written at once. Answers whether that is new.
+    /// Returns whether write-through was newly enabled.
     pub(crate) fn hurry(&self, is_short: bool) -> bool {
         self.hurries.swap(is_short, Ordering::AcqRel) != is_short && is_short
     }
 
-    /// Waits until nobody else has it.
     pub(crate) fn turn(&self) -> Turn<'_> {
         Turn(self.turn.lock().unwrap_or_else(PoisonError::into_inner))
     }
@@ -86,7 +80,7 @@ impl Late {
         self.waiting.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes `new` over; gives it back where it is to be written.
+    /// Caches `new`, or returns it if it must be written now.
     pub(crate) fn add(&self, _: &Turn<'_>, new: Applying) -> Option<Applying> {
         let size =
             |(key, value): (&Vec<u8>, &Option<Vec<u8>>)| key.len() + value.as_ref().map_or(0, Vec::len);
@@ -108,16 +102,15 @@ impl Late {
         None
     }
 
-    /// Nothing waits any more.
     pub(crate) fn forget(&self, _: &Turn<'_>) {
         let gone = std::mem::take(&mut *self.waiting.write().unwrap_or_else(PoisonError::into_inner));
-        // after the lock: it takes a moment
+        // Free outside the lock.
         drop(gone);
     }
 }
 
 impl Waiting {
-    /// What all rows contain.
+    /// Returns the applied state, including dirty rows.
     pub(crate) fn applied(&self, txn: &impl Txn) -> Result<AppliedRecord, TxnError> {
         match &self.applied {
             Some(applied) => Ok(applied.clone()),
@@ -148,7 +141,7 @@ mod tests {
         assert!(Late::within(4 << 20).most < 500);
     }
 
-    /// How many changes of about 400 bytes wait, where the disk has room for 100 pages.
+    /// Returns how many 400-byte changes fit into a cache of 100 pages.
     fn waiting(key: impl Fn(u64) -> RowKey) -> usize {
         let late = Late::within(100 * 2 * COST);
         let waits = |number: &u64| {

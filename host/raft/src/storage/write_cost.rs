@@ -1,4 +1,4 @@
-//! How much disk space a command takes, in the log and when it is applied.
+//! Estimates the disk space that a command needs, in the log and when applied.
 
 use crate::storage::db::TxnError;
 use crate::storage::rows::{LatestRows, stored};
@@ -38,12 +38,12 @@ fn page_for(bytes: usize) -> u64 {
     (bytes as u64 + PAGE).next_power_of_two()
 }
 
-/// What a command is for, when disk space is short.
+/// Classifies a command for admission when disk space is low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It adds data, and must leave the reserve alone.
+    /// It adds data, and must not use the reserve.
     Add,
-    /// It removes data or rights, or changes a word, and may use the reserve.
+    /// It removes data or permissions, or changes a small value, and may use the reserve.
     Remove,
     /// It deletes a configuration by moving its content to the history, which frees nothing.
     Archive,

@@ -1,7 +1,7 @@
-//! Removes the chunks of uploads that will never be committed, because their node died or their request was cancelled.
+//! Removes the chunks of uploads whose node died or whose request was cancelled.
 //!
-//! The leader looks at all uploads at intervals, and aborts those that have not changed since its last look. No clocks are compared.
-//! Should it hit one that is only slow, that publication fails and says so.
+//! The leader scans the uploads periodically and aborts those unchanged since the last scan, so no clocks are
+//! compared. An upload that is merely slow then fails with an error.
 
 use crate::schema::tables::{ROWS, parse_row_key, row_key};
 use crate::storage::db::{Db, DbError, TxnError, blocking};
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 /// The command that removes an unfinished upload or a piece, and how many chunks have arrived.
 type Unfinished = (UploadAct, u32);
 
-/// Until the store is shut down.
+/// Runs until the store is shut down.
 pub(super) async fn collect(shared: Weak<Shared>) {
     let Some(interval) = shared.upgrade().map(|shared| shared.parts.options.upload_timeout) else { return };
     let mut before = Vec::new();

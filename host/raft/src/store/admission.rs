@@ -23,7 +23,7 @@ impl Store {
     ) -> Result<Option<Reservation<'_>>, ProposeError> {
         let conduct = &self.0.parts.conduct;
         if conduct.is_leaving() {
-            // the next one is about to lead, if it has all entries
+            // Leadership is being transferred, and the target must have all entries.
             return Err(ProposeError::NoLeader);
         }
         let growth = match self.can_grow() {
@@ -72,7 +72,8 @@ impl Store {
         Ok((purpose, cost.map_err(|error| ProposeError::Storage { reason: error.to_string() })?))
     }
 
-    /// Bytes above the reserve that this node has, and a majority of the voters, too. A voter that does not say has enough.
+    /// Returns the bytes above the reserve available on both this node and a quorum. Voters that do not
+    /// report count as unlimited.
     fn spare(&self) -> u64 {
         let conduct = &self.0.parts.conduct;
         let engine = self.0.engine.load();

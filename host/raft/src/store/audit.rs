@@ -1,5 +1,5 @@
-//! On whose behalf something is written: the front end says it once for a request, and every command that is proposed while it is
-//! answered has an entry in the record of changes.
+//! Audit context. The front end sets it once per request; every command proposed within it gets an audit log
+//! entry.
 
 use crate::error::ProposeError;
 use crate::schema::tables::{ROWS, recorded_before};
@@ -19,44 +19,44 @@ tokio::task_local! {
     static BEHALF: Behalf;
 }
 
-/// Who writes, and when he asked.
+/// The principal and time of a write.
 #[derive(Clone, Debug)]
 pub struct Behalf {
     by: By,
     at: Millis,
-    /// how the health of instances turns by it
+    /// Health transitions caused by the write.
     turned: Arc<[Altered]>,
     wrote: Arc<AtomicBool>,
 }
 
 impl Behalf {
-    /// Of `by`, who asked at that date, since the Unix epoch.
+    /// Creates a context for a request of `by` at Unix time `at`.
     pub fn of(by: By, at: Millis) -> Self {
         Self { by, at, turned: Arc::default(), wrote: Arc::default() }
     }
 
-    /// Of checks, which found at that date that the health of instances turned; none where none did.
+    /// Creates a context for health transitions, or `None` if there are none.
     pub fn of_checks(turned: Vec<Altered>, at: Millis) -> Option<Self> {
         let by = By { name: Some(CHECKS.into()), from: "".into() };
         (!turned.is_empty()).then(|| Self { turned: turned.into(), ..Self::of(by, at) })
     }
 
-    /// Who writes.
+    /// Returns the principal.
     pub const fn by(&self) -> &By {
         &self.by
     }
 
-    /// Whether there is an entry of what was done.
+    /// Returns whether an audit entry was created.
     pub fn has_written(&self) -> bool {
         self.wrote.load(Ordering::Relaxed)
     }
 
-    /// Does `work`, and records what is written meanwhile, but for what it gives to other tasks.
+    /// Runs `work` in this context. Spawned tasks do not inherit it.
     pub async fn cover<F: Future>(self, work: F) -> F::Output {
         BEHALF.scope(self, work).await
     }
 
-    /// On whose behalf this task works at the moment.
+    /// Returns the context of the current task.
     pub fn current() -> Option<Self> {
         BEHALF.try_with(Clone::clone).ok()
     }
@@ -67,7 +67,7 @@ impl Behalf {
 }
 
 impl Store {
-    /// How `command` goes into the log, and before that how it does where all voters know the record of changes.
+    /// Encodes `command` with its audit entry, if any, and without it for voters that predate the audit log.
     pub(crate) async fn encoded(
         &self,
         command: &Command,
@@ -81,7 +81,7 @@ impl Store {
         Ok((recorded.as_ref().map(encode).transpose()?, plain))
     }
 
-    /// `command` with an entry that says what it changes; none where nobody is to be named, or where it only prepares a
+    /// Wraps `command` in an audit entry. Returns `None` without a context, or if the command only prepares a
     /// publication.
     async fn recorded(&self, command: &Command) -> Option<Command> {
         let behalf = Behalf::current()?;
@@ -105,17 +105,17 @@ impl Store {
             let described = db.rows(|rows| describe(rows, &own))?;
             Ok((described, own))
         });
-        // What cannot be read now cannot be written either, and that is said there.
+        // After a read error the write fails too, and reports it.
         let ((altered, more), command) = described.await.ok()?;
         behalf.wrote.store(true, Ordering::Relaxed);
         let entry = Entry { altered, more, ..behalf.entry() };
         Some(Command::Recorded(Box::new(Recorded { entry, command: Some(command) })))
     }
 
-    /// Records something that no row tells of. While a member of an older release votes, it is only in the log.
+    /// Audits an event that changes no row. While an older release votes, it only appears in the node's log.
     ///
     /// # Errors
-    /// [`ProposeError`]
+    /// Returns [`ProposeError`] if the write fails.
     pub fn note<'a>(&'a self, behalf: Behalf, what: &'a str) -> BoxFuture<'a, Result<(), ProposeError>> {
         Box::pin(async move {
             let entry = Entry { note: what.into(), ..behalf.entry() };
@@ -126,10 +126,10 @@ impl Store {
         })
     }
 
-    /// The newest `take` entries of a record before the one of this number, newest first, with their numbers.
+    /// Returns up to `limit` numbered entries preceding `before`, newest first.
     ///
     /// # Errors
-    /// [`GetError`]
+    /// Returns [`GetError`] if reading fails.
     pub fn recorded_before(
         &self,
         book: Book,
@@ -159,7 +159,7 @@ impl Store {
         })
     }
 
-    /// Whether this node founded its group, by a release that knows users.
+    /// Returns whether this node bootstrapped its group, on a release that supports users.
     pub fn is_founder(&self) -> bool {
         self.0.parts.network.group.is_founder()
     }

@@ -20,7 +20,7 @@ const MIN_GAIN: (u64, u64) = (1 << 20, 20);
 /// Time for Raft to purge the log.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Until the store is shut down.
+/// Runs until the store is shut down.
 pub(super) async fn run(shared: Weak<Shared>) {
     let (mut cleaned, mut pause, mut fragmented) = (None, PAUSE.0, 0);
     loop {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long pending writes get to fail by themselves before Raft is stopped.
+/// Time for pending writes to fail before Raft is stopped.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Corruption that was found in the data file of a running node.

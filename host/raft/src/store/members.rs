@@ -1,4 +1,4 @@
-//! Who belongs to the group: founding it, letting nodes in, taking them out.
+//! Bootstrap and membership changes.
 
 use crate::error::MembersError;
 use crate::membership::group::Group;
@@ -11,18 +11,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long a change of members may take, and how long one call waits for a learner to catch up.
+/// Timeout of a membership change, and of one wait for a learner to catch up.
 const CHANGE_MOST: Duration = Duration::from_secs(60);
-/// Time for a member to give a sign of life.
 const ANSWER_MOST: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 impl Store {
-    /// Founds a group whose voters are `members`, by id, with their addresses. To be called on one node of those
-    /// that belong to none; the others join when it calls them.
+    /// Bootstraps a group with `members` (id and address) as voters. Call it on one node; the others join
+    /// when contacted.
     ///
     /// # Errors
-    /// [`MembersError::Founded`] where this node belongs to a group, and others.
+    /// Returns [`MembersError::Founded`] if this node already belongs to a group.
     pub fn found(&self, members: BTreeMap<u64, String>) -> BoxFuture<'_, Result<Group, MembersError>> {
         Box::pin(async move {
             let belonging = &self.0.parts.network.group;
@@ -34,20 +33,21 @@ impl Store {
             let refused = |reason: String| MembersError::Refused { reason };
             belonging.founds().await.map_err(|error| refused(error.to_string()))?;
             self.0.engine.load().raft.initialize(nodes).await.map_err(|error| refused(error.to_string()))?;
-            // Afterwards: a node that ends in between gets a group when it is opened again, as any that has a log and
-            // none. The other way round it would wait for a group that nobody founds. Nobody is called without one.
+            // Set the id last. After a crash in between, a node with a log but no id generates one; in the
+            // reverse order it would wait forever. No peer is called without an id.
             let group = Group::draw();
             belonging.set(group).await.map_err(|error| refused(error.to_string()))?;
             Ok(group)
         })
     }
 
-    /// Lets a node in: it gets all rows, then a vote. Where it belongs to the group already, its address is corrected.
-    /// Another member at that address has gone, since two cannot share it: the new one takes its place in one step, so
-    /// that the majority neither grows nor shrinks. Answers whose place that was.
+    /// Adds a node as a learner and promotes it once it has caught up, or updates a member's address.
+    ///
+    /// Another member at that address is replaced in one step, so that the quorum size stays the same.
+    /// Returns the replaced member.
     ///
     /// # Errors
-    /// [`MembersError`].
+    /// Returns [`MembersError`] if the change is not committed.
     pub fn admit<'a>(
         &'a self,
         id: u64,
@@ -92,9 +92,8 @@ impl Store {
         self.status().members.iter().any(|member| member.id == id)
     }
 
-    /// Waits until the node has what the log holds now. openraft counts a learner as caught up when it lags by no more
-    /// than some entries, which with a short log is also one that has got nothing, and perhaps never will: given a
-    /// vote, it would be one more that has to be outvoted.
+    /// Waits until the node has the current log. openraft tolerates some lag, so with a short log it would
+    /// promote a learner that has received nothing.
     async fn until_it_has_the_log(&self, id: NodeId) -> Result<(), MembersError> {
         let wanted = self.status().last_log;
         let mut metrics = self.0.engine.load().metrics.clone();
@@ -107,16 +106,15 @@ impl Store {
         match metrics.map(|metrics| metrics.state) {
             Ok(ServerState::Leader) => Ok(()),
             Ok(_) | Err(_) => {
-                Err(MembersError::Refused { reason: "this node does not lead any more".into() })
+                Err(MembersError::Refused { reason: "this node is no longer the leader".into() })
             }
         }
     }
 
-    /// Takes a node out for good; its data directory is not let in again. Answers how many voters are left.
+    /// Removes a node permanently; its data directory cannot rejoin. Returns the number of remaining voters.
     ///
     /// # Errors
-    /// [`MembersError::NoMajority`] where those that are left and answer would be no majority, unless `insist`; and
-    /// others.
+    /// Returns [`MembersError::NoMajority`] if no reachable quorum would remain, unless `force` is set.
     pub fn expel(&self, id: u64, insist: bool) -> BoxFuture<'_, Result<usize, MembersError>> {
         Box::pin(async move {
             let members = self.status().members;
@@ -141,7 +139,6 @@ impl Store {
         })
     }
 
-    /// Makes sure that of the voters which are left without `id` a majority answers.
     async fn would_be_left(&self, id: u64, left: &[u64]) -> Result<(), MembersError> {
         let deadline = Instant::now() + ANSWER_MOST;
         loop {
@@ -156,7 +153,7 @@ impl Store {
         }
     }
 
-    /// Whether a member has answered this leader lately. Older releases do not say: they count as if they had.
+    /// Returns whether a member recently answered a heartbeat. Older releases count as reachable.
     fn answers(&self, id: u64) -> bool {
         let parts = &self.0.parts;
         id == self.node_id() || parts.conduct.word_of(id).is_some() || !parts.identity.knows(id)

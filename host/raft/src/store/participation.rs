@@ -1,4 +1,4 @@
-//! How far a member is with taking part, and how members get to know each other.
+//! Join state and the identity handshake.
 
 use crate::error::{OpenError, ProposeError};
 use crate::membership::identity::{Claim, Presence, Refusal, Replicated, Unrecognised};
@@ -7,27 +7,26 @@ use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a leader that nobody hears of still counts as one.
 const HEARD_MOST: Duration = Duration::from_secs(2);
 
-/// How far this member is with taking part in its group.
+/// This member's progress in joining its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It belongs to no group: none was founded yet, or nobody has let it in.
+    /// It has neither bootstrapped nor joined a group.
     Outside,
-    /// It belongs to one, and does not have yet what the group had committed when it came, or does not vote.
+    /// It is catching up or not yet a voter.
     Joining,
-    /// It votes, and had everything once since it was started.
+    /// It is a voter and has caught up since its start.
     Current,
-    /// The others do not take it for whom it claims to be; see [`Refusal`].
+    /// Peers reject its identity.
     Refused(Refusal),
 }
 
 impl Store {
-    /// Who this member is, to be told to each other one at the beginning of a connection.
+    /// Returns the identity to present at the start of a connection.
     ///
     /// # Errors
-    /// [`Unrecognised::Storage`] where it could not be written down that somebody may know of it.
+    /// Returns [`Unrecognised::Storage`] if the announcement cannot be persisted.
     pub fn claim(&self) -> BoxFuture<'_, Result<Claim, Unrecognised>> {
         Box::pin(async move {
             let last_log = self.0.engine.load().metrics.borrow().last_log_index;
@@ -36,16 +35,16 @@ impl Store {
         })
     }
 
-    /// Whether the other end of a new connection is the member that it claims to be. To be asked before anything is
-    /// taken from it; the answer has to be held for as long as the connection lasts.
+    /// Verifies a peer's identity. Call before accepting its data, and hold the result while connected.
     ///
     /// # Errors
-    /// [`Unrecognised`]. A refusal has to be told to the other end, which hands it to [`Store::refused`].
+    /// Returns [`Unrecognised`]. Send a rejection to the peer, which passes it to [`Store::refused`].
     pub fn recognise<'a>(&'a self, claim: &'a Claim) -> BoxFuture<'a, Result<Presence, Unrecognised>> {
         Box::pin(async move {
             if self.ensure_intact().is_err() {
-                // It cannot note the claim, and takes no part in Raft. The link still carries its status and ephemeral instances.
-                // Accepting the link withdraws an earlier refusal, so what is known in memory still counts.
+                // The claim cannot be recorded, and this node takes no part in Raft. The link still carries
+                // its status and ephemeral instances. Accepting the link withdraws an earlier refusal, so the
+                // state in memory still applies.
                 let refusal = self.0.parts.identity.known_refusal(claim);
                 return refusal
                     .map_or(Ok(Presence::default()), |refusal| Err(Unrecognised::Refused(refusal)));
@@ -65,13 +64,13 @@ impl Store {
         })
     }
 
-    /// To be called before this node ends its connections to the others. Whoever waits to take the place of one of them
-    /// is not taken in for that.
+    /// Call before closing peer connections, so that a waiting copy is not accepted in place of its original.
     pub fn disconnects(&self) {
         self.0.parts.identity.stops();
     }
 
-    /// Member `by` refuses this one, which takes part in nothing until that member has [accepted](Store::accepted) it.
+    /// Records a rejection by member `by`. This member does not participate until `by` has
+    /// [accepted](Store::accepted) it.
     pub fn refused(&self, by: u64, refusal: Refusal) {
         self.0.standing.send_modify(|standing| {
             self.0.parts.conduct.refuse(by, refusal.clone());
@@ -91,11 +90,11 @@ impl Store {
         });
     }
 
-    /// The other members have been asked who they are, and have had the chance to refuse this one: it takes part from
-    /// now on. A node that votes alone leads when this answers. One that bootstraps a group need not be introduced.
+    /// Starts participating, after peers have had the chance to reject this member. A sole voter leads on
+    /// return. Not needed when bootstrapping.
     ///
     /// # Errors
-    /// [`OpenError`] where a node that votes alone cannot lead.
+    /// Returns [`OpenError`] if a sole voter cannot become leader.
     pub fn introduced(&self) -> BoxFuture<'_, Result<(), OpenError>> {
         Box::pin(async move {
             self.0.parts.conduct.is_introduced();
@@ -103,15 +102,15 @@ impl Store {
         })
     }
 
-    /// How far this member is with taking part, now and whenever that changes.
+    /// Subscribes to the join state.
     pub fn standing(&self) -> watch::Receiver<Standing> {
         self.0.standing.subscribe()
     }
 
-    /// Whether a durable write would find a leader and room, as far as is known here; and why not.
+    /// Checks, from local knowledge, that a durable write would find a leader and disk space.
     ///
     /// # Errors
-    /// What [`Store::propose`] would answer.
+    /// Returns the error that [`Store::propose`] would.
     pub fn is_writable(&self) -> Result<(), ProposeError> {
         self.ensure_intact()?;
         let conduct = &self.0.parts.conduct;
@@ -126,8 +125,7 @@ impl Store {
         }
     }
 
-    /// Once it was current it stays so: what it misses later is what any member may lag behind. Returns whether no
-    /// change is expected.
+    /// Returns whether the state is final. A member that has caught up stays so, even if it lags later.
     pub(crate) async fn look_at_standing(&self) -> bool {
         let known = self.0.standing.borrow().clone();
         if matches!(known, Standing::Current | Standing::Refused(_)) {

@@ -1,4 +1,4 @@
-//! What nodes ask each other beside Raft itself: writes and reads go through the leader.
+//! Serves peer requests, and forwards writes and read barriers to the leader.
 
 use crate::consensus::engine::Engine;
 use crate::consensus::network::{Answer, Ask, Request, Written};
@@ -14,28 +14,27 @@ use serde_json::value::RawValue;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a write that is committed may take to reach the rows of this node, before it is answered without
-/// (its caller may then read an older state here).
+/// Maximum wait for a committed write to be applied locally. After that the caller may read stale rows.
 const CATCH_UP_MOST: Duration = Duration::from_secs(3);
-/// How long the leader may take to find out that it still leads.
+/// Time for the leader to confirm its leadership.
 const READ_MOST: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// A member without room answers entries after this pause: shorter than the leader waits for an answer.
+/// Response delay when the disk is full; shorter than the leader's timeout.
 const FULL_PAUSE: Duration = Duration::from_millis(100);
 
 impl Store {
-    /// Answers a call of another node: see [`Transport`](crate::Transport).
+    /// Handles a request from another member; see [`Transport`](crate::Transport).
     ///
     /// # Errors
-    /// [`ServeError`]; the caller gets no answer then.
+    /// After a [`ServeError`] the caller gets no response.
     pub fn serve<'a>(&'a self, request: &'a RawValue) -> BoxFuture<'a, Result<Box<RawValue>, ServeError>> {
         self.serve_attached(request, Vec::new())
     }
 
-    /// [`Store::serve`] for a call that may have an attachment: see [`Transport::call_attached`](crate::Transport::call_attached).
+    /// Like [`Store::serve`], for a request that may have an attachment.
     ///
     /// # Errors
-    /// [`ServeError`]; the caller gets no answer then.
+    /// After a [`ServeError`] the caller gets no response.
     pub fn serve_attached<'a>(
         &'a self,
         request: &'a RawValue,
@@ -64,7 +63,7 @@ impl Store {
         match belonging.get() {
             Some(own) => Ok(own == group),
             None if matches!(ask, Ask::Append(_) | Ask::Vote(_) | Ask::Snapshot(_) | Ask::Canvass { .. }) => {
-                tracing::info!(%group, "this node joins a group");
+                tracing::info!(%group, "joining a Raft group");
                 let set = belonging.set(group).await;
                 set.map_err(|error| ServeError::Storage { message: error.to_string() })?;
                 Ok(true)
@@ -73,7 +72,7 @@ impl Store {
         }
     }
 
-    /// `size`: bytes of the question.
+    /// `size` is the request size in bytes.
     async fn answer(&self, ask: Ask, size: usize, snapshot_bytes: Option<u64>) -> Answer {
         let engine = self.0.engine.load_full();
         let (raft, conduct) = (&engine.raft, &self.0.parts.conduct);
@@ -114,15 +113,15 @@ impl Store {
                 Answer::Snapshot(raft.install_snapshot(request).await)
             }
             Ask::Write(command) => {
-                // What this release does not know would end in quarantine here, and perhaps only here.
+                // A command unknown to this release would be quarantined here, and perhaps only here.
                 if let Err(error) = command.decode() {
-                    let reason = format!("the leader does not know it, is its release older? {error}");
+                    let reason = format!("unknown to the leader, which may run an older release: {error}");
                     return Answer::Write(Err(ProposeError::Unstorable { reason }));
                 }
                 let after = self.0.parts.options.propose_timeout;
                 let written = tokio::time::timeout(after, self.attempt(command)).await;
                 Answer::Write(match written.unwrap_or(Err(ProposeError::Timeout { after })) {
-                    // another one is about to lead
+                    // Another member is about to become leader.
                     Err(ProposeError::ShuttingDown) => Err(ProposeError::NoLeader),
                     written => written,
                 })
@@ -132,7 +131,7 @@ impl Store {
             Ask::Canvass { last, by } => Answer::Canvass(engine.elections.would_vote_for(last, by)),
             Ask::Stand => {
                 if conduct.takes_part() {
-                    // Where Raft has ended, nobody leads from here.
+                    // This fails only if Raft has stopped.
                     let _ = raft.trigger().elect().await;
                 }
                 Answer::Stand
@@ -140,7 +139,7 @@ impl Store {
         }
     }
 
-    /// Entries, as far as there is room for them. Without them the leader is still heard.
+    /// Appends entries if they fit on the disk; otherwise treats the request as a heartbeat.
     async fn append(
         &self,
         engine: &Engine,
@@ -152,7 +151,7 @@ impl Store {
         }
         let had = request.prev_log_id;
         let heard = engine.raft.append_entries(AppendEntriesRequest { entries: Vec::new(), ..request }).await;
-        // openraft goes on at once with what is left
+        // openraft retries the remaining entries at once.
         tokio::time::sleep(FULL_PAUSE).await;
         Answer::Append(heard.map(|heard| match heard {
             AppendEntriesResponse::Success => AppendEntriesResponse::PartialSuccess(had),
@@ -160,7 +159,7 @@ impl Store {
         }))
     }
 
-    /// Before other members had the chance to say who this one is, it promises nothing.
+    /// A member promises nothing until its peers have had the chance to reject it.
     async fn until_introduced(&self) {
         let conduct = &self.0.parts.conduct;
         let introduced = async {
@@ -168,11 +167,11 @@ impl Store {
                 tokio::time::sleep(LOOK_EVERY).await;
             }
         };
-        // Whoever asked has a shorter deadline; this only ends the task.
+        // The caller has a shorter deadline; this only ends the task.
         let _ = tokio::time::timeout(CATCH_UP_MOST, introduced).await;
     }
 
-    /// Writes here where this node leads, and on the node that does otherwise.
+    /// Writes locally on the leader, or forwards to it.
     pub(crate) async fn attempt_anywhere(&self, command: &EncodedCommand) -> Result<Written, ProposeError> {
         let Some(leader) = self.another_leads() else { return self.attempt(command.clone()).await };
         let after = self.0.parts.options.propose_timeout;
@@ -187,10 +186,10 @@ impl Store {
         }
     }
 
-    /// Waits until the entry at `index` is in the rows of this node, for a while.
+    /// Waits, with a timeout, until entry `index` is applied locally.
     pub(crate) async fn caught_up(&self, index: u64) -> bool {
         if self.0.parts.conduct.is_short_of_room() || self.0.fault.load().is_some() {
-            // It may take as long as it takes to make room.
+            // Freeing disk space may take arbitrarily long.
             return self.status().last_applied >= Some(index);
         }
         let mut metrics = self.0.engine.load().metrics.clone();
@@ -200,11 +199,10 @@ impl Store {
         tokio::time::timeout(CATCH_UP_MOST, applied).await.is_ok_and(|waited| waited.is_ok())
     }
 
-    /// When this answers, the rows of this node hold every write that was acknowledged, on any node, before it
-    /// was called.
+    /// Waits until this node has applied every write acknowledged on any node before the call.
     ///
     /// # Errors
-    /// [`ProposeError::NoLeader`] or [`ProposeError::Timeout`] where that cannot be made sure.
+    /// Returns [`ProposeError::NoLeader`] or [`ProposeError::Timeout`] if that cannot be confirmed.
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
@@ -228,7 +226,7 @@ impl Store {
             loop {
                 let engine = self.0.engine.load_full();
                 match engine.raft.get_read_log_id().await {
-                    // A member that waited for its disk answers the next time.
+                    // A member that was waiting for its disk will respond to the retry.
                     Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
                         tokio::time::sleep(LOOK_EVERY).await;
                     }
@@ -244,7 +242,6 @@ impl Store {
         }
     }
 
-    /// The other node that leads, if one is known to.
     pub(crate) fn another_leads(&self) -> Option<NodeId> {
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();

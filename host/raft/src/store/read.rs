@@ -1,4 +1,4 @@
-//! Reading rows from the file: what nobody keeps in memory.
+//! Reads rows that are not held in memory.
 
 use crate::schema::tables::{ROWS, past_of, past_places, row_key};
 use crate::storage::chunked_content::joined_row;
@@ -13,20 +13,20 @@ use redb::ReadTransaction;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Why rows were not read: the storage failed.
+/// Storage error while reading rows.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct GetError {
-    /// which file, why
+    /// File and cause.
     pub message: String,
 }
 
-/// A page of the past of a configuration.
+/// A page of a configuration's history.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PastPage {
-    /// how many records there are
+    /// Total number of records.
     pub total: usize,
-    /// those of the page with their numbers, newest first
+    /// The records of this page with their numbers, newest first.
     pub records: Vec<(u64, Past)>,
 }
 
@@ -34,11 +34,10 @@ pub struct PastPage {
 pub type RowCheck = Box<dyn FnOnce(Vec<Option<Row>>) -> Result<(), String> + Send>;
 
 impl Store {
-    /// The row `key` of this node; none where there is none. A row that was written by [`Store::propose`] is there when that
-    /// has answered.
+    /// Returns the local row `key`. Writes are visible once [`Store::propose`] has returned.
     ///
     /// # Errors
-    /// [`GetError`].
+    /// Returns [`GetError`] if reading fails.
     pub fn get(&self, key: &RowKey) -> BoxFuture<'_, Result<Option<Row>, GetError>> {
         let key = key.clone();
         Box::pin(async move {
@@ -62,10 +61,10 @@ impl Store {
         })
     }
 
-    /// Where those are in `keys` whose rows `wants` takes, in order. One row at a time is in memory.
+    /// Returns the positions in `keys` of the rows that match `wants`, reading one row at a time.
     ///
     /// # Errors
-    /// [`GetError`].
+    /// Returns [`GetError`] if reading fails.
     pub fn positions(
         &self,
         keys: Vec<RowKey>,
@@ -83,10 +82,10 @@ impl Store {
         })
     }
 
-    /// Records of the past of `config`, newest first: `take` after the first `skip`.
+    /// Returns `take` history records of `config` after the first `skip`, newest first.
     ///
     /// # Errors
-    /// [`GetError`].
+    /// Returns [`GetError`] if reading fails.
     pub fn past(
         &self,
         config: &ConfigKey,
@@ -136,13 +135,14 @@ fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<Histo
 fn row(db: &Db, key: &RowKey) -> Result<Option<Row>, DbError> {
     let row = db.row(&row_key(key))?.map(|value| decode(&value, || format!("row {key:?}")));
     match row.transpose().map_err(|error| db.name(error))? {
-        // Again, at one moment with its chunks.
+        // Reread it in one transaction with its chunks.
         Some(Row::Chunked(_)) => db.rows(|rows| joined_row(rows, key)),
         row => Ok(row),
     }
 }
 
-/// The `wanted` records of `config`, counted from the newest. Of those that were appended no others are read.
+/// Returns the `wanted` history records, counted from the newest. Appended records outside the page are not
+/// read.
 fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Result<PastPage, TxnError> {
     let settled = Waiting::default();
     let rows = LatestRows::new(&settled, txn)?;
@@ -183,5 +183,5 @@ fn page(txn: &ReadTransaction, config: &ConfigKey, wanted: Range<usize>) -> Resu
 }
 
 fn no_record(key: &RowKey) -> TxnError {
-    TxnError::undecodable(format!("row {key:?}"), "no record of the past")
+    TxnError::undecodable(format!("row {key:?}"), "not a history record")
 }

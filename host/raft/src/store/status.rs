@@ -1,4 +1,4 @@
-//! What Raft says of itself.
+//! Raft status and replication progress.
 
 use crate::consensus::member_state::deserted;
 use crate::schema::records::Member;
@@ -13,38 +13,37 @@ use redb::{Durability, ReadableTableMetadata};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What Raft knows at this moment.
+/// A snapshot of Raft's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftStatus {
-    /// this node
+    /// This node.
     pub node_id: u64,
-    /// what it does
+    /// Its role.
     pub role: Role,
-    /// the current term
+    /// The current term.
     pub term: u64,
-    /// who leads, if anybody is known to: not a leader that a majority no longer answers, or that this node no longer hears
+    /// The leader, unless it has lost its quorum or is no longer heard.
     pub leader: Option<Member>,
-    /// index of the last entry in the rows
+    /// Last applied index.
     pub last_applied: Option<u64>,
-    /// index of the last entry in the log
+    /// Index of the last entry in the log.
     pub last_log: Option<u64>,
-    /// index of the last entry in the snapshot
+    /// Index of the last entry in the snapshot.
     pub snapshot_index: Option<u64>,
-    /// index of the last entry dropped from the log
+    /// Index of the last entry dropped from the log.
     pub purged: Option<u64>,
-    /// all nodes, by id
+    /// All nodes, by id.
     pub members: Vec<Member>,
 }
 
-/// How far the log has spread, as this node sees it.
+/// Replication progress as this node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// index of the last entry that is known to be on a majority; none while there is none, or where Raft does not say
-    /// in time
+    /// Commit index; `None` if there is none or the query timed out.
     pub committed: Option<u64>,
-    /// on the leader: milliseconds since a majority last answered it; none before one did
+    /// On the leader: milliseconds since the last quorum acknowledgement.
     pub majority_ago_ms: Option<u64>,
-    /// on the leader: how many entries of its log each other member lacks, by id
+    /// On the leader: each other member's lag in entries, by id.
     pub lag: BTreeMap<u64, u64>,
 }
 
@@ -52,17 +51,17 @@ pub struct Progress {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct MeasureError {
-    /// which file, why
+    /// File and cause.
     pub message: String,
 }
 
 /// Time without a message from the leader after which a follower no longer names it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for Raft to say what is committed. It answers between two writes.
+/// Raft answers only between two writes.
 const COMMITTED_MOST: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// How far the log has spread. Answers within a second, whatever Raft is doing.
+    /// Returns the replication progress within one second.
     pub fn progress(&self) -> BoxFuture<'_, Progress> {
         Box::pin(async move {
             let committed = |state: &State| state.committed.map(|id| id.index);
@@ -74,10 +73,10 @@ impl Store {
         })
     }
 
-    /// Bytes of the entries in the log. Walks through all of it: not for every second.
+    /// Returns the size of the log. Scans all of it, so call it sparingly.
     ///
     /// # Errors
-    /// [`MeasureError`].
+    /// Returns [`MeasureError`] if the storage fails.
     pub fn log_bytes(&self) -> BoxFuture<'_, Result<u64, MeasureError>> {
         Box::pin(async move {
             let bytes = blocking(&self.0.parts.db, |db| {
@@ -101,23 +100,23 @@ fn progress(metrics: &Metrics) -> Progress {
     }
 }
 
-/// What a node does in the Raft group.
+/// A node's role in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// receives entries, does not vote
+    /// Receives entries, does not vote.
     Learner,
-    /// votes and receives entries
+    /// Votes and receives entries.
     Follower,
-    /// asks for votes
+    /// Campaigns for leadership.
     Candidate,
-    /// writes
+    /// Accepts writes and replicates them.
     Leader,
-    /// the store was shut down or has failed
+    /// The store was shut down or has failed.
     Stopped,
 }
 
 impl Role {
-    /// The word that operators read.
+    /// Returns the name shown to operators.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Learner => "learner",
@@ -130,29 +129,29 @@ impl Role {
 }
 
 impl Store {
-    /// Whether other nodes belong to the group. Asks Raft itself: what it publishes comes a little later.
+    /// Returns whether the group has other members. Queries Raft directly, since its metrics lag.
     pub fn has_others(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let node = self.node_id();
             let others = move |state: &State| {
                 state.membership_state.effective().membership().nodes().any(|(id, _)| *id != node)
             };
-            // One that has failed says so elsewhere.
+            // A failed store is reported elsewhere.
             self.0.engine.load_full().raft.with_raft_state(others).await.unwrap_or(false)
         })
     }
 }
 
 impl Store {
-    /// How many commands this node has passed over: anything but 0 needs an operator. See `muster raft doctor`.
+    /// Returns the number of quarantined commands. Any needs an operator; see `muster raft doctor`.
     pub fn quarantined(&self) -> u64 {
         self.0.parts.db.quarantined()
     }
 
-    /// The commands that this node has passed over, in log order; a thousand at most.
+    /// Returns up to 1,000 quarantined commands in log order.
     ///
     /// # Errors
-    /// [`QuarantineError`].
+    /// Returns [`QuarantineError`] if the storage fails.
     pub fn quarantine(&self) -> BoxFuture<'_, Result<Vec<Quarantined>, QuarantineError>> {
         Box::pin(async move {
             let read = blocking(&self.0.parts.db, |db| db.read(quarantine::all)).await;
@@ -160,10 +159,10 @@ impl Store {
         })
     }
 
-    /// Empties the quarantine of this node; answers how many commands were in it. The rows stay as they are.
+    /// Clears the local quarantine and returns how many commands it held. Rows are unchanged.
     ///
     /// # Errors
-    /// [`QuarantineError`].
+    /// Returns [`QuarantineError`] if the storage fails.
     pub fn clear_quarantine(&self) -> BoxFuture<'_, Result<u64, QuarantineError>> {
         Box::pin(async move {
             let cleared = blocking(&self.0.parts.db, |db| {
@@ -216,7 +215,7 @@ fn role(metrics: &Metrics) -> Role {
 
 fn members(metrics: &Metrics) -> Vec<Member> {
     let membership = metrics.membership_config.membership();
-    // While voters change, a majority of the former ones is needed as well: those that remain are shown.
+    // During a membership change, show the new set of voters.
     let voters = membership.get_joint_config().last().cloned().unwrap_or_default();
     let member = |(id, node): (&NodeId, &crate::types::Node)| Member {
         id: *id,

@@ -1,9 +1,8 @@
-//! Opens the store again when it fails, and looks after what no request does.
+//! Reopens a failed store and runs periodic maintenance.
 //!
-//! openraft ends at the first error of the storage, and redb takes nothing more after one of the system: a full disk, a
-//! line to the disk that was gone for a moment. Neither says anything about the data, so the file is opened again, as
-//! after a crash. What is known of the rows outside goes on from where it was. Only what opening again does not heal
-//! ends the store for good. A corrupt file is never opened again: see `corruption`.
+//! openraft and redb both stop at the first I/O error, such as a full or briefly unavailable disk. The file
+//! is then reopened as after a crash, and the change feed continues where it was. Only errors that reopening
+//! does not fix are permanent. A corrupt file is never reopened; see `corruption`.
 
 use crate::consensus::engine::Engine;
 use crate::consensus::member_state::Conduct;
@@ -17,23 +16,21 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Pause before the file is opened again: the first, and the longest.
+/// Initial and maximum delay.
 const AGAIN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
-/// A store that breaks so often within [`OFTEN`] will not be healed by opening it.
+/// More failures than this within [`OFTEN`] are permanent.
 const OFTEN_MOST: usize = 10;
 const OFTEN: Duration = Duration::from_secs(60);
-/// How long what is left of a broken engine may take to end.
 const END_MOST: Duration = Duration::from_secs(10);
-/// Between two looks at disk and log.
 const KEEP_EVERY: Duration = Duration::from_millis(250);
-/// The same for a member that does not take part yet.
+/// Maintenance interval while joining.
 const JOIN_EVERY: Duration = Duration::from_millis(25);
-/// Bytes of the log after which a snapshot is made and the log before it dropped, whatever the number of entries.
+/// Log size that triggers a snapshot, regardless of the number of entries.
 const LOG_MOST: u64 = 64 << 20;
-/// Bytes that are kept of a log that a snapshot covers, for members that are a little behind.
+/// Log retained behind a snapshot for slightly lagging members.
 const KEPT_MOST: u64 = 16 << 20;
 
-/// Until the store is shut down.
+/// Runs until the store is shut down.
 pub(crate) async fn supervise(shared: Weak<Shared>) {
     let mut breaks: Vec<Instant> = Vec::new();
     loop {
@@ -49,12 +46,12 @@ pub(crate) async fn supervise(shared: Weak<Shared>) {
         if Store(shared.clone()).stop_if_corrupt().await {
             return;
         }
-        tracing::error!(reason, "the store failed; it is opened again");
+        tracing::error!(reason, "the store failed; reopening it");
         breaks.retain(|at| at.elapsed() < OFTEN);
         breaks.push(Instant::now());
         shared.fault.store(Some(Arc::new(reason.clone())));
         let often = breaks.len() > OFTEN_MOST && !shared.parts.conduct.is_short_of_room();
-        let opened = if often { Err("it fails again and again".into()) } else { open_again(&shared).await };
+        let opened = if often { Err("it keeps failing".into()) } else { open_again(&shared).await };
         if Store(shared.clone()).stop_if_corrupt().await {
             return;
         }
@@ -72,10 +69,10 @@ pub(crate) async fn supervise(shared: Weak<Shared>) {
     }
 }
 
-/// Answers why there is no use in trying on.
+/// Retries until the store is open, or returns the permanent error.
 async fn open_again(shared: &Arc<Shared>) -> Result<(), String> {
     if !shared.engine.load().stop(END_MOST, END_MOST).await.ended {
-        return Err("a task of it does not end".into());
+        return Err("a store task did not stop".into());
     }
     let mut pause = AGAIN.0;
     loop {
@@ -112,7 +109,7 @@ async fn try_open(shared: &Arc<Shared>) -> Result<(), OpenError> {
     let reopened = tokio::task::spawn_blocking(move || {
         db.reopen()?;
         step_down(&db, node)?;
-        // What went out is committed, and a crash may have taken it from the rows.
+        // Published entries are committed, but the failure may have dropped them from the rows.
         Ok::<_, OpenError>(apply_until(&db, known)?)
     });
     let path = parts.options.path.clone();
@@ -134,7 +131,7 @@ fn is_full(error: &OpenError) -> bool {
     }
 }
 
-/// Looks after disk, log and place of the store, until it is shut down.
+/// Checks disk space, log size and join state until shutdown.
 pub(crate) async fn keep(shared: Weak<Shared>) {
     let mut settled = false;
     loop {
@@ -152,23 +149,23 @@ pub(crate) async fn keep(shared: Weak<Shared>) {
         if parts.db.hurry(is_short)
             && let Err(error) = blocking(&parts.db, |db| db.settle()).await
         {
-            tracing::debug!(%error, "late rows could not be written");
+            tracing::debug!(%error, "failed to flush the write-back cache");
         }
         if is_short {
             make_way(&engine, &parts.conduct).await;
         }
         if store.0.fault.load().is_none() {
             bound_log(&engine, is_short).await;
-            // How far others have come is worth little alone: it is written again with the next change.
+            // Failure is harmless: progress is written again with the next change.
             if let Err(error) = parts.identity.keep().await {
-                tracing::debug!(%error, "how far the others are could not be written down");
+                tracing::debug!(%error, "failed to persist peer progress");
             }
         }
         settled = store.look_at_standing().await;
     }
 }
 
-/// A leader that can take no more data lets somebody lead who can.
+/// Transfers leadership away from a leader that is low on disk space.
 async fn make_way(engine: &Engine, conduct: &Conduct) {
     if engine.metrics.borrow().state == ServerState::Leader {
         let gone = engine.elections.has_heirs() && engine.elections.hand_over().await;
@@ -176,17 +173,17 @@ async fn make_way(engine: &Engine, conduct: &Conduct) {
     }
 }
 
-/// Raft counts entries, and an entry may have any size.
+/// Limits the log by bytes; Raft only counts entries.
 async fn bound_log(engine: &Engine, short: bool) {
     if let Err(error) = engine.elections.log.measure().await {
-        tracing::debug!(%error, "the size of the log is not known yet");
+        tracing::debug!(%error, "failed to measure the log");
     }
     let (covered, purged) = {
         let metrics = engine.metrics.borrow();
         (metrics.snapshot.map(|id| id.index), metrics.purged.map(|id| id.index))
     };
     let sizes = engine.elections.log.sizes();
-    // Both only ask, and Raft may have ended meanwhile.
+    // Both are only requests, and fail if Raft has stopped.
     if sizes.after(covered) > LOG_MOST && !short {
         let _ = engine.raft.trigger().snapshot().await;
     }

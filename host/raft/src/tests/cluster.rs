@@ -1,4 +1,4 @@
-//! Three stores on a network in memory: what the storage and the handle must be ready for.
+//! Cluster tests on an in-memory network.
 #![allow(clippy::disallowed_methods, reason = "a disk that stands still is a thread that sleeps")]
 
 use super::mock_network::{Connecting, Net, Port};
@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// The network, with everybody introduced to everybody.
 pub(super) struct Memory {
     net: Net,
     _connecting: Connecting,
@@ -127,7 +126,7 @@ async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
     second.reaches(&model).await;
     third.reaches(&model).await;
     assert_eq!([first.store.group(); 2], [second.store.group(), third.store.group()]);
-    // any of them takes writes, and its own rows have them when it answers
+    // Any member accepts writes, and has applied them when it responds.
     write(&first.store, &mut model, "together").await;
     write(&third.store, &mut model, "through another").await;
     third.reaches_at_once(&model);
@@ -165,7 +164,7 @@ async fn members_join_restart_and_lose_their_leader_and_hold_the_same_rows() {
 async fn a_group_is_founded_once_and_strangers_are_kept_out() {
     let directory = tempfile::tempdir().unwrap();
     let (network, mut model) = (Memory::default(), MemoryRows::default());
-    // 1 is a group of its own, 2 and 3 found one
+    // Node 1 is its own group; nodes 2 and 3 bootstrap another.
     let first = Member::start(&network, directory.path(), 1).await;
     let mut second = Member::start(&network, directory.path(), 2).await;
     let mut third = Member::start(&network, directory.path(), 3).await;
@@ -187,7 +186,7 @@ async fn a_group_is_founded_once_and_strangers_are_kept_out() {
     write(&second.store, &mut model, "still of two").await;
     third.reaches(&model).await;
 
-    // one of two is no majority: nothing is written, and the reason is named
+    // One of two is no quorum: the write fails with the reason.
     second.stop(&network).await;
     let command = Command::DeleteService { service: ServiceKey::new("", "", "of two") };
     let answer = third.store.propose(command).await;
@@ -323,7 +322,7 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
     let instance = Instance { ephemeral: false, ..Instance::new("10.9.9.9", 1) };
     let command = Command::RegisterInstance { service: service.clone(), instance };
     let (answer, ()) = tokio::join!(first.store.propose(command), async {
-        // so much that it is sent a snapshot, and never learns what became of its entry
+        // Enough writes that it receives a snapshot and never learns its entry's outcome.
         write(&second.store, &mut MemoryRows::default(), "meanwhile").await;
         second.store.snapshot_now().await.unwrap();
         write(&third.store, &mut MemoryRows::default(), "later").await;
@@ -331,7 +330,7 @@ async fn a_leader_that_was_cut_off_in_the_middle_of_a_write_writes_again_when_it
     });
     match answer {
         Err(ProposeError::Lost | ProposeError::Timeout { .. }) => {}
-        // it learned that its entry was taken back, and wrote it through the new leader
+        // Its entry was truncated, and it retried through the new leader.
         Ok(_) => {
             second.store.read_barrier().await.unwrap();
             second.follow();
@@ -367,7 +366,7 @@ async fn a_member_behind_a_slow_line_catches_up() {
         metadata: muster_core::Metadata::from([("long".to_owned(), "x".repeat(100_000))]),
         ..Instance::new("10.9.9.9", port)
     };
-    // entries of some 200 KB, each of which takes longer than the leader waits for an answer
+    // Entries of about 200 KB, each slower than the leader's timeout.
     for ports in (0..10).collect::<Vec<u16>>().chunks(2) {
         let service = || ServiceKey::new("", "", "long");
         let writes = ports.iter().map(|port| {
@@ -405,7 +404,7 @@ async fn a_disk_that_stands_still_for_a_second_costs_nobody_an_office() {
                 Ok(())
             })
         });
-        // so that Raft waits for the disk, and not only the disk for nobody
+        // Make sure that the stall has begun, so that Raft blocks on it.
         tokio::time::sleep(Duration::from_millis(50)).await;
         write(&members[0].store, &mut MemoryRows::default(), &format!("stalled {}", member.id)).await;
         stalled.await.unwrap().unwrap();

@@ -27,11 +27,11 @@ const HEADER_BYTES: usize = 4_096;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
-    /// damages the leader, then has a lagging follower catch up
+    /// Damages the leader, then has a lagging follower catch up.
     RunningLeader,
     RunningMember,
     StoppedMember,
-    /// damages the leader's snapshot file, then replaces a follower's disk
+    /// Damages the leader's snapshot file, then replaces a follower's disk.
     SnapshotFile,
 }
 
@@ -43,7 +43,7 @@ struct Cluster {
     random: StdRng,
     /// Configurations below this number have been acknowledged.
     acknowledged: u32,
-    /// How often a member refused its damaged file.
+    /// Number of times that a member refused its damaged file.
     findings: u32,
 }
 

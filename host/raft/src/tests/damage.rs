@@ -18,7 +18,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
-/// Opens a single node whose changes nobody follows.
+/// Opens a standalone store whose changes are discarded.
 pub(super) async fn open(path: &Path) -> Result<Store, OpenError> {
     let options = RaftOptions { path: path.to_owned(), node_id: None, ..RaftOptions::default() };
     let (store, rows) = Store::open(options, mpsc::channel(1).0).await?;

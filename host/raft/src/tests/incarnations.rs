@@ -1,7 +1,7 @@
-//! What is done to data folders in practice, from seeds: they are copied, set back, emptied, started twice, while other
-//! members are stopped and cut off and writes go on. Every write that was acknowledged is looked for afterwards.
+//! Seeded simulation: data directories are copied, rolled back, wiped and started twice during writes,
+//! restarts and partitions. No acknowledged write may be lost.
 //!
-//! Each protection is also taken away on purpose, to see that these runs find it.
+//! Each protection is also disabled once, to show that the simulation detects it.
 #![allow(clippy::disallowed_methods, reason = "a test has tasks of its own")]
 
 use super::mock_network::{Connecting, Net, Place, Port, Trust};
@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 const PLACES: [Place; 3] = [1, 2, 3];
-/// Where a copy is started beside its original.
+/// The slot at which a copy runs next to its original.
 const BESIDE: Place = 9;
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -68,7 +68,7 @@ impl Running {
     async fn stop(self, net: &Net, place: Place) {
         self.store.disconnects();
         net.leave(place);
-        // Cut off it may have to leave writes behind, which nobody was told of.
+        // A partitioned member may abandon unacknowledged writes.
         let _ = self.store.shutdown().await;
         self.follower.abort();
     }
@@ -93,7 +93,7 @@ async fn follow(rows: Arc<Mutex<BTreeSet<RowKey>>>, mut committed: mpsc::Receive
 
 type Stores = Arc<Mutex<BTreeMap<Place, Store>>>;
 
-/// Lets in who comes, as the hub of a leader does.
+/// Adds joining members, as the leader's hub does.
 async fn admit(stores: Stores, net: Net, keeps_place: bool) {
     loop {
         sleep(Duration::from_millis(50)).await;
@@ -108,7 +108,7 @@ async fn admit(stores: Stores, net: Net, keeps_place: bool) {
             if *place == BESIDE || (settled && alone) || !net.is_linked(leader, id) {
                 continue;
             }
-            // As the releases before did: a second voter at the same address.
+            // As in earlier releases: a second voter at the same address.
             let address = if keeps_place { address } else { format!("{address}/{id}") };
             if timeout(Duration::from_secs(10), leader.admit(id, &address)).await.is_ok() {
                 break;
@@ -141,7 +141,7 @@ struct World {
     net: Net,
     _connecting: Connecting,
     running: BTreeMap<Place, Running>,
-    /// the same, for those who write and let in
+    /// The same stores, shared with the writer and admission tasks.
     stores: Stores,
     paths: BTreeMap<Place, PathBuf>,
     files: u32,
@@ -201,7 +201,7 @@ impl World {
         }
     }
 
-    /// What an operator does who is told that a folder is not the member's any more.
+    /// Restarts rejected members with an empty directory, as an operator would.
     async fn obey(&mut self) {
         for place in PLACES {
             let standing = self.running[&place].store.standing().borrow().clone();
@@ -215,8 +215,8 @@ impl World {
         }
     }
 
-    /// Until all take part and know each other: a member that has to leave may learn it only when it is sent what it
-    /// does not have, or meets the one that took in a copy of it. Only one folder at a time may be at fault.
+    /// Waits until all members participate and are connected, so that only one directory is faulty at a time.
+    /// A member may learn of its rejection late.
     async fn until_all_are_current(&mut self) {
         let deadline = Instant::now() + PATIENCE;
         let known = self.running.values().filter_map(|running| running.store.status().last_log).max();
@@ -265,13 +265,13 @@ impl World {
                 self.paths.insert(place, path);
                 self.run(place).await;
             }
-            // a folder is set back to a copy of a while ago, while another member was away
+            // A directory is rolled back, and another member restarts.
             1 => {
                 let copy = self.copy(place);
                 sleep(pause).await;
                 self.halt(place).await;
                 if random.random() {
-                    // it lived on meanwhile
+                    // It kept running in the meantime.
                     self.run(place).await;
                     sleep(pause).await;
                     self.halt(place).await;
@@ -282,7 +282,7 @@ impl World {
                 sleep(pause).await;
                 self.run(other).await;
             }
-            // a copy is started beside its original
+            // A copy is started next to its original.
             2 => {
                 let copy = self.copy(place);
                 sleep(pause).await;
@@ -290,7 +290,7 @@ impl World {
                 sleep(pause * 2).await;
                 copied.stop(&self.net, BESIDE).await;
             }
-            // a crash: what the disk has at this moment goes on
+            // A crash: restart from the current disk contents.
             3 => {
                 let copy = self.copy(place);
                 self.halt(place).await;
@@ -329,7 +329,7 @@ impl World {
     }
 }
 
-/// How a run with `seed` ended: what was lost, or why the group did not come back.
+/// Runs one seed. Returns the number of writes, or a description of the lost ones.
 async fn run(seed: u64, steps: usize, trust: Trust, keeps_place: bool) -> Result<usize, String> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut world = World::start(seed, trust, keeps_place).await;
@@ -345,7 +345,7 @@ async fn run(seed: u64, steps: usize, trust: Trust, keeps_place: bool) -> Result
     if lost.is_empty() { Ok(written) } else { Err(format!("lost {lost:?}\n{}", world.log.join("\n"))) }
 }
 
-/// What is done to folders and members in one run.
+/// Faults per run.
 const STEPS: usize = 6;
 
 /// Seeds that failed once, and those that every run tries.
@@ -365,7 +365,7 @@ async fn no_acknowledged_write_is_lost_whatever_is_done_to_one_folder_at_a_time(
     }
 }
 
-/// Whether some seed finds that something is missing.
+/// Returns whether any seed fails.
 async fn is_found(trust: Trust, keeps_place: bool) -> bool {
     let found = Arc::new(AtomicBool::new(false));
     let runs = (0..8).map(|seed| {

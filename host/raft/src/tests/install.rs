@@ -78,7 +78,7 @@ impl Receiver {
 #[tokio::test]
 async fn a_failed_installation_leaves_the_log_as_it_was() {
     let mut receiver = Receiver::new().await;
-    // openraft purges at once, beside the installation.
+    // openraft purges at once, concurrently with the installation.
     LogStore::new(receiver.db.clone()).purge(receiver.meta.last_log_id.unwrap()).await.unwrap();
     receiver.snapshot.pop();
     assert!(!receiver.install().await);

@@ -1,5 +1,5 @@
-//! Places on a network in memory, each with a store at most. As between nodes, two places are connected once both ends
-//! have recognised each other, and a call goes to whoever is connected as that member.
+//! In-memory network with at most one store per slot. Two slots are connected once both have verified each
+//! other's identity.
 #![allow(clippy::disallowed_methods, reason = "a test has tasks of its own")]
 
 use crate::{CallError, Carried, Presence, Store, Transport, Unrecognised};
@@ -9,18 +9,18 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// Where a store is reached, whatever its id.
+/// A network address, independent of the store's id.
 pub(super) type Place = u64;
 
 #[derive(Clone, Default)]
 pub(super) struct Net(Arc<Mutex<State>>);
 
-/// Whose claims are believed.
+/// Which identity claims are accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Trust {
     #[default]
     Nobody,
-    /// everybody's, without looking: what these runs have to find
+    /// Skips verification; the simulation must detect this.
     Everybody,
 }
 
@@ -28,12 +28,12 @@ pub(super) enum Trust {
 struct State {
     trust: Trust,
     stores: BTreeMap<Place, Store>,
-    /// what each place is connected to, by member id
+    /// The links of each address, by member id.
     links: BTreeMap<(Place, u64), Link>,
     cut: BTreeSet<Place>,
-    /// what is sent to these places takes so much longer for each kilobyte
+    /// Extra latency per kilobyte sent to these addresses.
     slow: BTreeMap<Place, Duration>,
-    /// handshakes that are going on
+    /// Handshakes in progress.
     dialing: BTreeSet<(Place, Place)>,
 }
 
@@ -43,7 +43,6 @@ struct Link {
     _presence: Presence,
 }
 
-/// The way of one place to the others.
 pub(super) struct Port(pub(super) Net, pub(super) Place);
 
 impl Transport for Port {
@@ -73,7 +72,7 @@ impl Transport for Port {
                 .await;
                 let answer =
                     to.serve_attached(&request, attachment).await.map_err(|_| CallError::NoAnswer)?;
-                // a link that went down meanwhile brings nothing back
+                // A link that went down in the meantime loses the response.
                 net.reach(from, target).ok_or(CallError::NoAnswer)?;
                 Ok(answer)
             };
@@ -119,7 +118,7 @@ impl Net {
         self.state().stores.insert(place, store.clone());
     }
 
-    /// It runs no more.
+    /// Removes a stopped store.
     pub(super) fn leave(&self, place: Place) {
         let mut state = self.state();
         state.stores.remove(&place);
@@ -140,7 +139,7 @@ impl Net {
         self.state().slow.insert(place, each_kilobyte);
     }
 
-    /// Connects whoever is not connected, until it is dropped.
+    /// Keeps connecting slots until the result is dropped.
     pub(super) fn connect(&self) -> Connecting {
         let net = self.clone();
         Connecting(tokio::spawn(async move {
@@ -191,7 +190,7 @@ impl Net {
     }
 }
 
-/// What `this` makes of `other`, which is told when it is refused.
+/// Has `this` verify `other`, and notifies `other` of the result.
 async fn meets(this: &Store, other: &Store, trust: Trust) -> Option<Presence> {
     if trust == Trust::Everybody {
         return Some(Presence::default());

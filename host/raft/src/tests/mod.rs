@@ -29,7 +29,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
-/// A feed that nobody reads.
+/// Returns a feed without a reader.
 fn nobody() -> Feed {
     mpsc::channel(1).0.into()
 }

@@ -146,7 +146,7 @@ async fn all_members_decide_alike_and_a_snapshot_of_the_leader_heals_one_that_di
         assert_eq!(member.store.quarantine().await.unwrap().len(), 1);
     }
 
-    // What the third would look like if it alone had not known the command: until it has the leader's rows.
+    // Simulate that only the third member did not know the command.
     third.stop(&network).await;
     write(&first.store, &mut model, "without the third").await;
     for member in [&first, &second] {

@@ -1,4 +1,4 @@
-//! A group of one, made of what a member of a lost group has.
+//! Recovery from quorum loss.
 
 use super::cluster::{Member, Memory, write};
 use crate::Role;
@@ -33,7 +33,7 @@ async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strang
     assert!(seen.findings.is_empty(), "{:?}", seen.findings);
     assert_eq!((seen.facts.applied, seen.facts.last_log, seen.facts.snapshot), (Some(last), None, None));
 
-    // It leads at once, alone, with all rows; and is still there after a restart.
+    // It leads at once with all rows, also after a restart.
     for name in ["of one", "of one again"] {
         let mut third = Member::start(&network, directory.path(), 3).await;
         third.reaches_at_once(&model);
@@ -42,7 +42,7 @@ async fn it_has_all_rows_leads_and_takes_new_members_and_the_old_ones_are_strang
         third.stop(&network).await;
     }
 
-    // The old ones come back together, and have a majority of the old group: two groups, which do not mix.
+    // The old members return with a quorum of the old group. The two groups must not mix.
     let mut old = model.clone();
     let mut third = Member::start(&network, directory.path(), 3).await;
     let first = Member::start(&network, directory.path(), 1).await;
@@ -80,7 +80,7 @@ async fn entries_whose_commit_it_never_heard_of_are_kept() {
     first.store.admit(2, "10.0.0.2:7848").await.unwrap();
     write(&first.store, &mut model, "of two").await;
     second.reaches(&model).await;
-    // what a kill leaves: the end of the log is durable, the rows and what is committed lag behind
+    // The state after a kill: the log is durable, but the rows and the commit index lag.
     let file = directory.path().join("killed.redb");
     std::fs::copy(directory.path().join("2.redb"), &file).unwrap();
     first.stop(&network).await;

@@ -1,4 +1,4 @@
-//! A new group, made of a backup that was taken while writes went on.
+//! Restoring a backup taken during writes.
 
 use super::cluster::{Member, Memory, write};
 use crate::Role;
@@ -44,7 +44,7 @@ async fn its_first_node_leads_with_all_rows_and_the_others_get_them_from_it() {
     let second = Member::start(&network, directory.path(), 2).await;
     first.store.admit(2, "10.0.0.2:7848").await.unwrap();
     write(&first.store, &mut model, "before").await;
-    // one that follows misses nothing that the other has acknowledged
+    // A follower's backup has every acknowledged write.
     let bytes = backup(&second).await;
     let saved = model.clone();
     write(&first.store, &mut model, "after").await;
@@ -73,7 +73,7 @@ async fn its_first_node_leads_with_all_rows_and_the_others_get_them_from_it() {
     write(&sixth.store, &mut new, "of two").await;
     sixth.reaches(&new).await;
     assert_eq!(sixth.store.group(), Some(restored.group));
-    // the old ones have never heard of it
+    // The old group does not know the new node.
     assert_eq!(first.store.status().members.len(), 2);
     for member in [first, second, fifth, sixth] {
         member.stop(&network).await;
@@ -93,7 +93,7 @@ async fn nothing_is_left_of_a_backup_that_cannot_be_used() {
     let before = std::fs::read_dir(directory.path()).unwrap().count();
     let error = restore(&bytes[..bytes.len() / 2], &new, None).unwrap_err();
     assert!(matches!(error, RestoreError::Read(_)), "{error}");
-    // an export that somebody has put together of two
+    // Two exports concatenated.
     let rows =
         bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| line.starts_with(br#"{"kind":"instance"#));
     let rows: Vec<u8> = rows.flatten().copied().collect();

@@ -51,8 +51,7 @@ async fn a_snapshot_that_is_damaged_or_gone_is_made_again() {
     }
 }
 
-/// 60 copies of a file in one place, one after the other, each with another byte damaged: which byte, where it is, and
-/// what is in it.
+/// Yields 60 copies of a file, each with a different byte damaged: its offset, the path and the contents.
 pub(crate) fn damaged(path: &Path) -> impl Iterator<Item = (usize, PathBuf, Vec<u8>)> {
     let whole = std::fs::read(path).unwrap();
     let used: Vec<usize> = (0..whole.len()).filter(|at| whole[*at] != 0).collect();

@@ -1,4 +1,5 @@
-//! Whatever happens to the store in between, its rows are those that the rules make of the commands.
+//! Model test: across restarts and power cuts, the store's rows equal the result of applying the commands in
+//! memory.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::support::{Node, options, service};
@@ -15,14 +16,14 @@ use std::path::PathBuf;
 #[derive(Clone, Debug)]
 enum Step {
     Propose(Command),
-    /// many at once, which go into few entries
+    /// Concurrent commands, which share entries.
     Together(Vec<Command>),
     Snapshot,
-    /// all rows, and what there was of a configuration, as who asks for them gets them
+    /// Reads all rows and a configuration's history.
     Read,
-    /// shut down and opened again
+    /// Shut down and opened again.
     Restart,
-    /// what the disk holds while the store is open: all else is lost
+    /// Continue from the disk contents of the open store.
     PowerCut,
 }
 
@@ -127,7 +128,7 @@ fn switches() -> impl Strategy<Value = Command> {
         .prop_map(|times| Command::SetSwitch { entry: "healthCheckTimes".into(), value: times.to_string() })
 }
 
-/// The past has room for a few texts.
+/// The history limit fits only a few contents.
 fn configurations() -> impl Strategy<Value = Command> {
     let text = prop_oneof!["[a-c]{0,9}", "x{3000}"];
     let act = prop_oneof![
@@ -145,7 +146,7 @@ fn configurations() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Publications of one configuration, a millisecond apart, which are kept for 30.
+/// Returns publications of one configuration, 1 ms apart, with a history retention of 30 ms.
 fn series(bytes: usize, count: u64) -> Vec<Command> {
     let publish = |at| {
         let (text, md5, given) = ("x".repeat(bytes), Md5([0; 16]), Box::default());
@@ -179,11 +180,11 @@ fn step() -> impl Strategy<Value = Step> {
 
 struct Run {
     directory: tempfile::TempDir,
-    /// counts the files: a power cut goes on in a copy
+    /// Number of files; each power cut continues in a copy.
     files: u32,
     node: Node,
     model: MemoryRows,
-    /// of the same commands, with all records of the past under their names
+    /// The same commands, with all history records stored by name.
     unappended: MemoryRows,
 }
 

@@ -1,4 +1,4 @@
-//! Files that no node has open: what is found in them, written out of them, and made of them.
+//! Tests for offline examination, export and recovery.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
 use crate::files::{damaged, snapshot_of, written};
@@ -25,7 +25,6 @@ fn last_entry(path: &Path) -> u64 {
     database.begin_read().unwrap().open_table(LOG).unwrap().last().unwrap().unwrap().0.value()
 }
 
-/// Looks at a file, which stays as it is, and finds this.
 #[track_caller]
 fn finds(path: &Path, kind: Kind, words: &[&str]) {
     let Examination { findings, .. } = examine(path).unwrap();
@@ -112,7 +111,7 @@ async fn a_row_of_each_kind_is_a_line() {
     ];
     assert_eq!(kinds.map(|kind| of(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1]);
     assert_eq!(lines.len(), 1 + of("service").len() + 3 + 2 + 21 + 11);
-    // what tokens are signed with
+    // The token signing key.
     assert!(!text.contains("drawn"));
 }
 
@@ -128,7 +127,7 @@ async fn a_damaged_byte_is_found_or_does_not_matter() {
             Ok(seen) if seen.findings.is_empty() => {
                 export(&damaged, &mut rows).unwrap();
                 assert_eq!(
-                    // what tokens are signed with has no line
+                    // The token signing key is not exported.
                     rows.iter().filter(|byte| **byte == b'\n').count() as u64 + 1,
                     seen.facts.rows,
                     "byte {at}"

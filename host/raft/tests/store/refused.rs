@@ -1,4 +1,4 @@
-//! Files that cannot be used are refused, with an error that names them and says what to do.
+//! Unusable files are rejected with an error that names the file and the remedy.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::files::{damaged, written};

@@ -16,7 +16,7 @@ fn releases() -> Vec<PathBuf> {
     entries.filter(|path| path.is_dir()).collect()
 }
 
-/// Whether everything that was recorded is still so; later releases may add fields.
+/// Returns whether `found` contains all recorded fields; later releases may add more.
 fn holds(found: &Value, recorded: &Value) -> bool {
     match (found, recorded) {
         (Value::Object(found), Value::Object(recorded)) => recorded
@@ -42,7 +42,7 @@ async fn is_restored_as_it_was(release: &Path, file: &str) {
     let path = directory.path().join("muster.redb");
     let mut backup = Reader::new(BufReader::new(File::open(release.join(file)).unwrap()));
     offline::restore(&mut backup, &path, Some(1), &mut RowsAlone).unwrap();
-    // a cluster that is made of a backup draws another
+    // A restored cluster generates a new token key.
     let is_of_tokens = |row: &Value| row[0]["Access"] == "Tokens";
     is_as_it_was(release, file, &path, |row| !is_of_tokens(row)).await;
 }

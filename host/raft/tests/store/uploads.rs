@@ -1,4 +1,4 @@
-//! Large content: it is read and backed up whole, and what a failed upload leaves goes away.
+//! Large content is read and backed up whole, and failed uploads are cleaned up.
 
 use crate::support::{Node, options};
 use muster_core::Millis;

@@ -1,4 +1,4 @@
-//! What the tests of the store share.
+//! Shared helpers of the store's tests.
 #![allow(dead_code, reason = "each test file uses its part")]
 
 use muster_core::access::{self, Hidden, MachineKey, Permission, Policy, User};
@@ -55,7 +55,7 @@ impl Node {
         Self { store, rows, committed, last_index: 0 }
     }
 
-    /// The rows as someone knows them who follows the channel.
+    /// Returns the rows as a consumer of the channel sees them.
     pub(crate) fn rows(&mut self) -> &RowMap {
         while let Ok(Committed { index, changes }) = self.committed.try_recv() {
             assert!(index > self.last_index, "{index} after {}", self.last_index);
@@ -88,7 +88,7 @@ pub(crate) fn register(service_name: &str, ip: &str, port: u16) -> Command {
     Command::RegisterInstance { service: service(service_name), instance }
 }
 
-/// One command of each kind, with every field used: what the fixture holds.
+/// Returns one command of each kind with every field set, as stored in the fixtures.
 pub(crate) fn one_of_each() -> Vec<Command> {
     let orders = || service("orders");
     let metadata =
@@ -208,12 +208,12 @@ fn key() -> MachineKey {
     MachineKey { digest: "00ff".into(), permissions: [permission()].into(), until, created }
 }
 
-/// With an entry in the record of changes in which every field is used.
+/// Wraps `command` in an audit entry that uses every field.
 fn recorded(command: Command) -> Command {
     Command::Recorded(Box::new(Recorded { entry: entry(), command: Some(command) }))
 }
 
-/// With an entry in that of turns of health.
+/// Wraps `command` in a health log entry.
 fn turned(command: Command) -> Command {
     Command::Turned(Box::new(Recorded { entry: entry(), command: Some(command) }))
 }
@@ -251,7 +251,7 @@ fn edit(act: Act) -> Command {
     Command::Config(Box::new(Edit { key, act, at, user: Some("dana".into()), ip: "127.0.0.1".into(), keep }))
 }
 
-/// What `commands` make of nothing, by the rules alone.
+/// Applies `commands` to empty rows in memory.
 pub(crate) fn model(commands: &[Command]) -> MemoryRows {
     let mut rows = MemoryRows::default();
     for command in commands {

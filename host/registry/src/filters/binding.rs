@@ -13,20 +13,20 @@ use std::time::Duration;
 
 pub(super) struct Binding {
     pub(super) plugin: String,
-    /// on all members
+    /// Whether the binding is replicated to all members.
     pub(super) is_agreed: bool,
     pub(super) scope: Scope,
     pub(super) filter: PushFilter,
     pub(super) settings: Arc<Settings>,
-    /// as the operator wrote them, without the secrets
+    /// The settings as configured, without secrets.
     pub(super) shown: Settings,
-    /// as the operator wrote it; else the manifest says
+    /// The configured policy; `None` defers to the manifest.
     pub(super) on_fault: Option<FilterPolicy>,
     pub(super) timeout: Duration,
 }
 
 impl Binding {
-    /// Whether both do the same.
+    /// Returns whether both bindings behave the same.
     fn is_as(&self, other: &Self) -> bool {
         let of = |one: &Self| (one.policy(), one.timeout, one.is_agreed);
         self.plugin == other.plugin
@@ -35,7 +35,7 @@ impl Binding {
             && of(self) == of(other)
     }
 
-    /// Where it applies, and who says so.
+    /// Describes the scope and source of the binding.
     pub(super) fn describe(&self) -> String {
         let scope = self.scope.describe();
         if self.is_agreed { scope.replacen("settings", "all members", 1) } else { scope }
@@ -50,7 +50,8 @@ impl Binding {
 }
 
 impl Filters {
-    /// Puts these before those of the settings. Answers where lists look different now.
+    /// Replaces the cluster-wide bindings, which take precedence over local ones. Returns the scopes that
+    /// changed.
     pub(super) fn bound(&self, agreed: Vec<Binding>) -> Vec<Scope> {
         let before = self.0.bindings.load_full();
         let known = |new: &Binding| before.iter().find(|old| new.is_as(old)).cloned();
@@ -63,12 +64,12 @@ impl Filters {
         let gone = before.iter().filter(|one| missing(one, &bindings));
         let changed: Vec<_> = came.chain(gone).map(|binding| binding.scope.clone()).collect();
         self.0.bindings.store(Arc::new(bindings));
-        // the last answers there were those of another filter
+        // The last results in these scopes came from a different filter.
         lock(&self.0.lasts).forget(|service| changed.iter().any(|scope| covers(scope, service)));
         changed
     }
 
-    /// All that are in force, the narrowest first: those of the settings, and those that the members agreed on.
+    /// Returns all bindings, most specific first, each with whether it is cluster-wide.
     pub fn in_force(&self) -> Vec<(settings::Filter, bool)> {
         let shown = |binding: &Arc<Binding>| {
             let filter = settings::Filter {
@@ -83,7 +84,7 @@ impl Filters {
         self.0.bindings.load().iter().map(shown).collect()
     }
 
-    /// Whether any filter narrows the lists of `service`.
+    /// Returns whether a filter is bound to `service`.
     pub fn narrows(&self, service: &ServiceKey) -> bool {
         self.0.bindings.load().iter().any(|binding| covers(&binding.scope, service))
     }
@@ -93,7 +94,7 @@ impl Filters {
     }
 }
 
-/// The plugin that a filter of the settings means.
+/// Returns the plugin that a configured filter names.
 fn loaded(host: &PluginHost, filter: &settings::Filter) -> Result<PushFilter, FilterError> {
     let unknown = || FilterError::Unknown {
         plugin: filter.plugin.clone(),
@@ -102,7 +103,7 @@ fn loaded(host: &PluginHost, filter: &settings::Filter) -> Result<PushFilter, Fi
     host.push_filter(&filter.plugin).ok_or_else(unknown)
 }
 
-/// Has the plugin judge what it will be told.
+/// Has the plugin validate its settings.
 pub(super) async fn judge(host: &PluginHost, filter: &settings::Filter) -> Result<(), FilterError> {
     let plugin = filter.plugin.clone();
     match loaded(host, filter)?.validate(&filter.settings).await {
@@ -139,7 +140,7 @@ pub(crate) fn covers(scope: &Scope, service: &ServiceKey) -> bool {
         && fits(&scope.service, service.name())
 }
 
-/// Service over group over namespace over everywhere.
+/// Sort key: service outranks group, which outranks namespace, which outranks the global scope.
 fn narrowness(scope: &Scope) -> (bool, bool, bool) {
     (scope.service.is_some(), scope.group.is_some(), scope.namespace.is_some())
 }

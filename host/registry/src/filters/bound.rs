@@ -1,4 +1,4 @@
-//! Filters that all members have agreed on: bound and freed by commands while the nodes run.
+//! Cluster-wide filter bindings, changed by commands at runtime.
 
 use super::binding::{Binding, bind, judge};
 use super::unanswered::LOOK;
@@ -20,54 +20,53 @@ use tokio::sync::Mutex;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-/// Why a filter is not bound.
+/// Error returned when a filter cannot be bound.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BindError {
-    /// The plugin is not there, or does not take it.
+    /// The plugin does not exist or rejects the settings.
     #[error(transparent)]
     Filter(#[from] FilterError),
-    /// A word of another release, or a mistake.
+    /// The policy is misspelled or comes from another release.
     #[error("onFault: must be all, none or last, is {0:?}")]
     Policy(String),
-    /// A list would have to wait for too long.
+    /// The timeout is out of range.
     #[error("timeout: must be from 1 ms to 5 s")]
     Timeout,
-    /// Whoever reaches the API is not to choose where a secret of the node goes.
-    #[error("settings: {key} is a secret: bind the filter by [[filter]] in the settings of every member")]
+    /// A setting is a secret. API callers must not decide where the node's secrets are sent.
+    #[error("settings: {key} is a secret; bind the filter with [[filter]] in the settings of every member")]
     Secret {
-        /// the setting
+        /// The setting.
         key: String,
     },
-    /// One filter narrows a list, and no other.
+    /// Another filter is bound to the same scope.
     #[error(
-        "{plugin} narrows exactly these lists already: `muster plugin unbind {plugin}` with the same scope frees them"
+        "{plugin} is already bound to this scope; run `muster plugin unbind {plugin}` with the same scope first"
     )]
     Taken {
-        /// the filter that does
+        /// That filter.
         plugin: String,
     },
-    /// It is bound to so many already.
-    #[error("{plugin} is bound to {MAX_BOUND} scopes already")]
+    /// The plugin has too many bindings.
+    #[error("{plugin} is already bound to {MAX_BOUND} scopes")]
     TooMany {
-        /// the plugin
         plugin: String,
     },
 }
 
-/// Follows what the members have agreed on about filters. Cheap to clone.
+/// Applies the cluster-wide filter bindings to this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Binder {
-    /// the filters in force
+    /// The active filters.
     pub filters: Filters,
-    /// the plugins that filter
+    /// The plugin host.
     pub plugins: PluginHost,
-    /// what their settings may name
+    /// Secrets that filter settings may reference.
     pub secrets: Secrets,
-    /// what the members have agreed on
+    /// The cluster's desired plugin state.
     pub agreed: Agreed,
-    /// whose subscribers are told
+    /// Used to notify subscribers.
     pub naming: NamingHandle,
-    /// one at a time, so that the newest rows are taken last
+    /// Serialises updates, so that the newest rows are applied last.
     pub turn: Arc<Mutex<()>>,
 }
 
@@ -78,8 +77,10 @@ impl std::fmt::Debug for Binder {
 }
 
 impl Binder {
-    /// Takes over the rows as they are now. Subscribers whose lists another filter narrows now are sent them. A plugin that is
-    /// not here yet narrows nothing, with a word in the log; one that cannot be called leaves what its policy says.
+    /// Applies the current rows and pushes the lists whose filter changed.
+    ///
+    /// A binding whose plugin is not loaded yet is skipped with a warning. If a plugin cannot be called, its
+    /// fault policy applies.
     pub async fn follow(&self) {
         let turn = self.turn.lock().await;
         let mut bindings = Vec::new();
@@ -89,7 +90,7 @@ impl Binder {
             match bound {
                 Ok(binding) => bindings.push(Binding { is_agreed: true, ..binding }),
                 Err(error) => {
-                    tracing::warn!(plugin, %error, "a filter that all members want narrows no list here");
+                    tracing::warn!(plugin, %error, "failed to apply cluster-wide filter binding on this node");
                 }
             }
         }
@@ -106,7 +107,7 @@ impl Binder {
         }
     }
 
-    /// Subscribers are sent the lists that this plugin narrows: bound as before, it may answer otherwise now.
+    /// Pushes the lists that this plugin filters, because its results may have changed.
     pub(crate) async fn push_again(&self, (kind, name): &Identity) {
         if *kind != PluginKind::PushFilter {
             return;
@@ -116,7 +117,7 @@ impl Binder {
             .await;
     }
 
-    /// Subscribers that were sent lists without the answer of their filter are sent them again when it may have one.
+    /// Periodically pushes again the lists that were sent after a failed filter call.
     pub async fn catch_up(self, stop: CancellationToken) -> TaskResult {
         let mut looks = tokio::time::interval(LOOK);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -133,14 +134,14 @@ impl Binder {
     }
 
     async fn push(&self, is_one: impl Fn(&ServiceKey) -> bool + Send + 'static) {
-        // while the node stops it does not matter
+        // Fails only during shutdown.
         let _ = self.naming.step(move |naming, now| naming.push_again(now, is_one)).await;
     }
 
-    /// What an operator wants bound, as far as this member can tell.
+    /// Validates a requested binding against this member's state.
     ///
     /// # Errors
-    /// [`BindError`].
+    /// See [`BindError`].
     pub(crate) async fn admit(&self, plugin: &str, bound: &Bound) -> Result<(), BindError> {
         let wanted = filter(plugin, bound.clone())?;
         let descriptor = self.plugins.push_filter(plugin).map(|filter| filter.descriptor());
@@ -161,7 +162,7 @@ impl Binder {
     }
 }
 
-/// The same as the settings have it.
+/// Converts a replicated binding to its settings form.
 ///
 /// # Errors
 /// [`BindError::Policy`], [`BindError::Timeout`].

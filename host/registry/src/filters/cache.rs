@@ -10,18 +10,18 @@ use muster_core::naming::{Query, ServiceSnapshot};
 use muster_wasm::{Asked, FilterSubscriber};
 use std::sync::{Arc, Mutex};
 
-/// Lists whose columns and answers are kept. Past it all are forgotten and made again as needed.
+/// Maximum number of lists with cached columns and results. When it is reached, the cache is cleared.
 const KEPT_LISTS: usize = 1_024;
 
-/// Answers kept for one list, one for every kind of subscriber.
+/// Maximum number of cached results per list, one per class of subscriber.
 const KEPT_ANSWERS: usize = 64;
 
-/// Which list of a service: the clusters and the health that were asked for.
+/// Identifies a list: service, requested clusters, and the healthy-only flag.
 pub(super) type ListKey = (ServiceKey, String, bool);
 
 pub(super) struct List {
     pub(super) revision: u64,
-    /// whose answers these are
+    /// The binding that produced the results.
     pub(super) binding: Arc<Binding>,
     pub(super) candidates: Arc<SnapshotCandidates>,
     pub(super) answers: Mutex<Vec<(Asked, Which)>>,
@@ -43,7 +43,7 @@ impl List {
 }
 
 impl Filters {
-    /// Answers that were kept are not given again: a filter has a new version.
+    /// Clears the cached results, after a filter's version has changed.
     pub(crate) fn forget(&self) {
         lock(&self.0.memo).clear();
     }

@@ -1,14 +1,16 @@
-//! A list as a filter sees it: columns, made once when first asked for and kept with the snapshot.
+//! Columnar view of an instance list for filters. Columns are built on first use and cached with the
+//! snapshot.
 
 use muster_core::{Instance, ServiceKey};
 use muster_wasm::{Candidate, Candidates, Column};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// Metadata columns kept for one list. A filter asks for one or two; more are made each time.
+/// Maximum number of cached metadata columns per list. Filters typically read one or two; further ones are
+/// rebuilt each time.
 const KEPT_COLUMNS: usize = 16;
 
-/// See the module.
+/// The instances of one list, with their cached columns.
 pub(super) struct SnapshotCandidates {
     service: ServiceKey,
     instances: Vec<Arc<Instance>>,
@@ -96,7 +98,8 @@ impl Candidates for SnapshotCandidates {
     }
 }
 
-/// The real health, also where the protection threshold shows another: a filter that spills over must see it.
+/// Returns the state bits. They carry the real health even when the protection threshold masks it, because
+/// spill-over filters need it.
 fn state(instance: &Instance) -> u8 {
     u8::from(instance.healthy) | u8::from(instance.enabled) << 1 | u8::from(instance.ephemeral) << 2
 }

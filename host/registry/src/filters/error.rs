@@ -3,40 +3,40 @@
 use crate::secrets::SecretError;
 use muster_wasm::PluginError;
 
-/// Why the filters of the settings cannot be used.
+/// Error returned when a configured filter cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FilterError {
     /// No such plugin.
-    #[error("filter {plugin:?}: no push filter is called so; there are: {known}")]
+    #[error("filter {plugin:?}: unknown push filter; available: {known}")]
     Unknown {
-        /// as the settings say
+        /// The configured name.
         plugin: String,
-        /// those there are
+        /// The available filters.
         known: String,
     },
-    /// The plugin does not take its settings.
+    /// The plugin rejects its settings.
     #[error("filter {plugin:?}: {problems}")]
     Settings {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// all that is wrong
+        /// All validation errors.
         problems: String,
     },
     /// A secret is missing.
     #[error("filter {plugin:?}: {source}")]
     Secret {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// which
+        /// The cause.
         #[source]
         source: SecretError,
     },
-    /// The plugin broke when it was asked about its settings.
+    /// The plugin failed while validating its settings.
     #[error("filter {plugin:?}: {source}")]
     Plugin {
-        /// the plugin
+        /// Plugin name.
         plugin: String,
-        /// how
+        /// The cause.
         #[source]
         source: PluginError,
     },

@@ -12,40 +12,43 @@ use muster_settings::{self as settings, FilterPolicy};
 use muster_wasm::{Asked, FilterCall, FilterSubscriber, PluginError, PluginVersion};
 use std::sync::Arc;
 
-/// Readers of a list whom a filter is asked about in one go. The first hears when there is an answer for the last of them.
+/// Maximum number of subscribers evaluated in one batch. The first is notified only when the last has a
+/// result.
 pub const TOGETHER: usize = 16;
 
-/// What a filter made of one list for one subscriber.
+/// The result of filtering one list for one subscriber.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Narrowed {
-    /// who is on it
+    /// The selected instances.
     pub which: Which,
-    /// how that came about
+    /// How the result was obtained.
     pub how: How,
 }
 
-/// How an answer came about.
+/// How a filter result was obtained.
 #[derive(Clone, Debug, PartialEq)]
 pub enum How {
-    /// The filter answered, just now or about a subscriber of which the same is true.
+    /// The filter returned a selection, now or for an equivalent subscriber.
     Answered {
-        /// what it wanted to know of the subscriber, with what it was told
+        /// The subscriber attributes that it read, with their values.
         asked: Asked,
     },
-    /// The filter gave no answer.
+    /// The filter call failed.
     Fault {
-        /// stable word of the fault
+        /// Stable error code.
         code: &'static str,
-        /// what the operator wants then
+        /// The policy that was applied.
         policy: FilterPolicy,
-        /// whether there was a last answer to go by; without one, `last` means all
+        /// Whether a last good result was available. Without one, `last` behaves like `all`.
         remembered: bool,
     },
 }
 
 impl Filters {
-    /// Which of the instances that `query` selects each of these gets, who want those of the clusters beside them, whatever
-    /// those of the query; all where no filter is bound to the service.
+    /// Returns, for each client, the instances of `query` that it receives: all of them if no filter is
+    /// bound.
+    ///
+    /// Each client's own clusters override those of `query`.
     pub async fn narrow(
         &self,
         snapshot: &Arc<ServiceSnapshot>,
@@ -58,8 +61,8 @@ impl Filters {
         answers.into_iter().map(|narrowed| narrowed.which).collect()
     }
 
-    /// What the filter makes of the list for each of these. Where one of them is unlike all before, it is asked about all
-    /// in one go.
+    /// Returns the result for each recipient. On any cache miss, the whole batch is evaluated on the guest
+    /// threads.
     pub(super) async fn answers(
         &self,
         binding: &Arc<Binding>,
@@ -77,7 +80,7 @@ impl Filters {
         let (filters, bound, of, asked) = (self.clone(), binding.clone(), snapshot.clone(), readers.clone());
         let asking = async move {
             let mut all = Vec::with_capacity(asked.len());
-            // others want these threads, too: a guest lets them have a turn whenever a millisecond is over
+            // The threads are shared: a guest yields every millisecond.
             for reader in &*asked {
                 all.push(filters.answer(&bound, &of, &query, reader).await);
             }
@@ -93,13 +96,13 @@ impl Filters {
         })
     }
 
-    /// What the filter said of somebody of whom the same is true.
+    /// Returns the cached result for an equivalent subscriber.
     fn known(&self, binding: &Binding, list: &List, reader: &Reader) -> Option<Narrowed> {
         let (asked, which) = binding.filter.memoise().then(|| list.known(&reader.subscriber))??;
         Some(Narrowed { which, how: How::Answered { asked } })
     }
 
-    /// Asks on the guests' threads, on which it has to run.
+    /// Calls the filter unless the result is cached. Must run on the guest threads.
     async fn answer(
         &self,
         binding: &Arc<Binding>,
@@ -136,7 +139,7 @@ impl Filters {
         }
     }
 
-    /// What holds when a filter gave no answer.
+    /// Applies the fault policy after a failed call.
     fn without(
         &self,
         binding: &Binding,
@@ -145,7 +148,7 @@ impl Filters {
         list: &List,
         error: &PluginError,
     ) -> Narrowed {
-        tracing::debug!(service = %key.0, error = error as &dyn std::error::Error, "a push filter gave no answer");
+        tracing::debug!(service = %key.0, error = error as &dyn std::error::Error, "push filter call failed");
         lock(&self.0.unanswered).note(&key.0, error);
         let (policy, instances) = (binding.policy(), list.candidates.instances());
         let last = match policy {
@@ -162,7 +165,8 @@ impl Filters {
     }
 }
 
-/// How many instances of a service a version of a filter leaves to somebody of whom nothing is known; none where it has no answer.
+/// Returns how many instances a filter version selects for an anonymous subscriber, or `None` if the call
+/// fails.
 pub(crate) async fn left_by(
     version: &PluginVersion,
     snapshot: &ServiceSnapshot,

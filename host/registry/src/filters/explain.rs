@@ -11,31 +11,32 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Why a subscriber sees what it sees: the filter's part.
+/// Explains a filter's effect on the list of one subscriber.
 #[derive(Clone, Debug)]
 pub struct FilterExplained {
-    /// name of the plugin
+    /// Plugin name.
     pub plugin: String,
-    /// its version
+    /// Plugin version.
     pub version: String,
-    /// which services the filter is bound to
+    /// The services that the filter is bound to.
     pub scope: String,
-    /// what the plugin is told, without the secrets
+    /// The plugin's settings, without secrets.
     pub settings: Settings,
-    /// what holds when it gives no answer
+    /// The policy for failed calls.
     pub policy: FilterPolicy,
-    /// wall time it has
+    /// Wall-clock timeout of a call.
     pub timeout: Duration,
-    /// the network of the settings that the subscriber is in
+    /// The labelled network that contains the subscriber.
     pub network: Option<IpNet>,
-    /// the labels that come with it
+    /// The labels of that network.
     pub labels: BTreeMap<String, String>,
-    /// what it answered
+    /// The filter's result.
     pub narrowed: Narrowed,
 }
 
 impl Filters {
-    /// The same with everything that led to it; none when no filter is bound to the service.
+    /// Filters the list for one client and explains the result. Returns `None` if no filter is bound to the
+    /// service.
     pub async fn explain(
         &self,
         snapshot: &Arc<ServiceSnapshot>,

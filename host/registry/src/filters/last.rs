@@ -1,6 +1,7 @@
-//! The last good answers of filters whose policy is `last`: who was on the list that a kind of subscriber got.
+//! The last good results of filters with the `last` fault policy, per class of subscriber.
 //!
-//! Kept by address, not by place in a list, since by the time the filter fails the list is another one.
+//! Instances are stored by address rather than by index, because the list may have changed by the time the
+//! filter fails.
 
 use super::cache::ListKey;
 use crate::encoded::Which;
@@ -10,15 +11,15 @@ use muster_wasm::{Asked, FilterSubscriber};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Kinds of subscribers that are remembered for one list; past it the oldest goes.
+/// Maximum number of subscriber classes per list. The oldest is evicted.
 const KINDS: usize = 64;
-/// Bytes that all of them may take, about; past it all are forgotten, and learnt again.
+/// Approximate memory limit. When it is reached, all results are cleared.
 const BYTES: usize = 8 << 20;
-/// Bytes of an address, and of an answer without addresses and texts.
+/// Estimated size of an address, and (below) of a result without its addresses and strings.
 const ADDRESS: usize = 40;
 const ANSWER: usize = 400;
 
-/// See the module.
+/// The last good result for each list and class of subscriber.
 #[derive(Default)]
 pub(super) struct Lasts {
     kept: HashMap<ListKey, Vec<(Asked, Last)>>,
@@ -27,15 +28,15 @@ pub(super) struct Lasts {
 
 enum Last {
     All,
-    /// sorted
+    /// Sorted.
     Only(Vec<Address>),
 }
 
-/// ip, port, cluster
+/// IP address, port and cluster.
 type Address = (ArcStr, u16, ArcStr);
 
 impl Lasts {
-    /// Remembers that subscribers who are alike in `asked` got `which` of `instances`.
+    /// Records that subscribers with these `inputs` received `indices` of `instances`.
     pub(super) fn remember(
         &mut self,
         key: &ListKey,
@@ -66,7 +67,7 @@ impl Lasts {
         kinds.push((asked.clone(), last));
     }
 
-    /// Forgets the answers about these services.
+    /// Removes the results of the matching services.
     pub(super) fn forget(&mut self, is_one: impl Fn(&ServiceKey) -> bool) {
         self.kept.retain(|(service, ..), _| !is_one(service));
         self.bytes = self.counted();
@@ -77,8 +78,9 @@ impl Lasts {
         all.map(|(key, (asked, last))| size(key, asked, last)).sum()
     }
 
-    /// Which of `instances` a subscriber like this got when the filter last answered. None when that is not known, or
-    /// none of them is there any more: then there is no last answer to go by.
+    /// Returns the members of `instances` in the last good result for an equivalent subscriber.
+    ///
+    /// Returns `None` if there is no such result, or if none of its instances is still listed.
     pub(super) fn find(
         &self,
         key: &ListKey,
@@ -98,7 +100,7 @@ impl Lasts {
     }
 }
 
-/// About what an answer takes. Its key and what was asked hold texts of the client's choice.
+/// Estimates the size of a result. The key and the inputs contain client-controlled strings.
 fn size((_, clusters, _): &ListKey, asked: &Asked, last: &Last) -> usize {
     let addresses = match last {
         Last::All => 0,
@@ -132,7 +134,7 @@ mod tests {
     fn the_last_answer_holds_for_those_of_it_that_are_still_listed() {
         let mut lasts = Lasts::default();
         let (asked, who) = from("10.9.0.1");
-        lasts.remember(&key("s"), &asked, &Some([1, 2].into()), &list(10..14)); // 11 and 12
+        lasts.remember(&key("s"), &asked, &Some([1, 2].into()), &list(10..14)); // Ports 11 and 12.
         assert_eq!(lasts.find(&key("s"), &who, &list(12..20)), Some(Some([0].into())), "12 alone is left");
         assert_eq!(lasts.find(&key("s"), &who, &list(9..14)), Some(Some([2, 3].into())));
         assert_eq!(lasts.find(&key("s"), &who, &list(20..30)), None, "nothing of it is left");

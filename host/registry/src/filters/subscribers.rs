@@ -8,29 +8,29 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Who will be sent a list.
+/// The client that a list is sent to.
 #[derive(Clone, Copy, Debug)]
 pub struct Who<'a> {
-    /// IP address, as the client says or as its connection shows
+    /// IP address, as reported by the client or taken from its connection.
     pub ip: &'a str,
-    /// application name, may be empty
+    /// Application name; may be empty.
     pub app: &'a str,
-    /// user agent, may be empty
+    /// User agent; may be empty.
     pub agent: &'a str,
 }
 
-/// What filters are told of subscribers in a network.
+/// The labels that filters see for subscribers in a network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// where they are
+    /// The subscribers' network.
     pub cidr: IpNet,
-    /// what is said of them
+    /// Their labels.
     pub labels: BTreeMap<String, String>,
-    /// on all members; else the settings of this node say so
+    /// Whether the labels are replicated to all members, rather than from this node's settings.
     pub is_agreed: bool,
 }
 
-/// One who will be sent a list, and the clusters that it wants.
+/// A subscriber and the clusters it requested.
 #[derive(Clone)]
 pub(super) struct Reader {
     pub(super) clusters: String,
@@ -38,9 +38,10 @@ pub(super) struct Reader {
 }
 
 impl Filters {
-    /// Puts these before the labels of the settings. Answers whether anybody has other ones now.
+    /// Replaces the cluster-wide labels, which take precedence over local ones. Returns whether anything
+    /// changed.
     pub(super) fn labelled(&self, agreed: &Labels) -> bool {
-        // A network that this release cannot read labels nobody.
+        // Networks that this release cannot parse are ignored.
         let agreed = agreed.iter().filter_map(|(cidr, labels)| {
             Some(Network { cidr: cidr.parse().ok()?, labels: labels.clone(), is_agreed: true })
         });
@@ -51,12 +52,13 @@ impl Filters {
         is_new
     }
 
-    /// What filters are told of subscribers, the narrowest network first: of those that an address is in the first one counts.
+    /// Returns the labelled networks, longest prefix first. The first one that contains an address applies.
     pub fn networks(&self) -> Arc<Vec<Network>> {
         self.0.subscribers.load_full()
     }
 
-    /// What filters may know of `who`. The labels come from operators alone: a client cannot choose its own.
+    /// Collects the attributes that filters may read. Labels come only from operators: a client cannot choose
+    /// its own.
     pub(super) fn reader(&self, clusters: &str, who: &Who<'_>) -> Reader {
         let labels = self.network(who.ip).map(|network| network.labels);
         let subscriber = FilterSubscriber {
@@ -68,7 +70,7 @@ impl Filters {
         Reader { clusters: clusters.to_owned(), subscriber }
     }
 
-    /// The narrowest network with labels that `ip` is in.
+    /// Returns the most specific labelled network that contains `ip`.
     pub(super) fn network(&self, ip: &str) -> Option<Network> {
         let ip = ip.parse::<IpAddr>().ok()?.to_canonical();
         self.0.subscribers.load().iter().find(|network| network.cidr.contains(&ip)).cloned()

@@ -83,7 +83,7 @@ async fn a_filter_is_asked_once_for_subscribers_that_are_alike() {
     }
     assert_eq!(calls() - before, 1);
     narrowed(&filters, &snapshot(2, true), "10.0.0.1").await;
-    assert_eq!(calls() - before, 2, "a new snapshot is a new question");
+    assert_eq!(calls() - before, 2, "a new snapshot needs a new call");
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn what_cannot_be_used_is_refused_before_the_start() {
     let unknown = settings::Filter { plugin: "nearest".into(), ..filter(None, &[]) };
     assert_eq!(
         load(unknown).await,
-        "filter \"nearest\": no push filter is called so; there are: same-cluster-first"
+        "filter \"nearest\": unknown push filter; available: same-cluster-first"
     );
     let error = load(filter(None, &[("min-healthy", "many")])).await;
     assert!(
@@ -104,7 +104,7 @@ async fn what_cannot_be_used_is_refused_before_the_start() {
     );
 }
 
-/// Any numbers will do, as long as a failure can be repeated.
+/// Deterministic pseudo-random numbers, so that failures are reproducible.
 fn numbers(mut seed: u64) -> impl FnMut(u64) -> u64 {
     move |below| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -167,7 +167,7 @@ async fn a_filter_that_fails_leaves_what_its_policy_says() {
         Filters::load(&host, &Secrets::default(), &bound, &networks).await.unwrap()
     };
     for (policy, left) in [
-        (None, None), // as its manifest says
+        (None, None), // The manifest's default.
         (Some(FilterPolicy::All), None),
         (Some(FilterPolicy::None), Some(vec![])),
         (Some(FilterPolicy::Last), Some(vec![0, 2])),
@@ -178,7 +178,7 @@ async fn a_filter_that_fails_leaves_what_its_policy_says() {
         assert_eq!(
             narrowed(&filters, &snapshot(1, true), "10.0.0.2").await,
             Some(vec![0, 2]),
-            "known already"
+            "cached"
         );
         assert_eq!(narrowed(&filters, &snapshot(2, true), "10.0.0.2").await, left, "{policy:?}");
     }
@@ -189,6 +189,6 @@ async fn a_filter_that_fails_leaves_what_its_policy_says() {
     let explained = filters.explain(&snapshot, &query, &who).await.unwrap();
     let code = "plugin.called-off";
     let how = How::Fault { code, policy: FilterPolicy::Last, remembered: false };
-    assert_eq!(explained.narrowed, Narrowed { which: None, how }, "without a last answer all are left");
+    assert_eq!(explained.narrowed, Narrowed { which: None, how }, "without a last result all instances are selected");
     assert_eq!(explained.labels["cluster"], "HZ");
 }

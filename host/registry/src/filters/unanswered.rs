@@ -1,35 +1,34 @@
-//! Services of which lists were given out without the answer of their filter, and when it may have one.
+//! Retry schedule for services whose lists were sent after a failed filter call.
 
 use muster_core::ServiceKey;
 use muster_wasm::PluginError;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-/// Between two looks at what waits.
+/// Interval between checks for due retries.
 pub(super) const LOOK: Duration = Duration::from_secs(1);
-/// Between a fault and the next question, unless the plugin is in quarantine. Twice as long after every question that
-/// somebody got no answer to: the filter may always fail for one subscriber, and all are sent the list.
+/// Delay before the first retry, unless the plugin is quarantined. It doubles after every failed retry: the
+/// filter may always fail for one subscriber, and each retry pushes to all of them.
 const RETRY: Duration = Duration::from_secs(5);
-/// Longest wait of that kind.
+/// Maximum delay between retries.
 const LONGEST: Duration = Duration::from_secs(600);
 
-/// At most one entry for every service that there is.
+/// Pending retries, at most one per service.
 #[derive(Default)]
 pub(super) struct Unanswered(HashMap<ServiceKey, Wait>);
 
 struct Wait {
     left: Duration,
-    /// the filter was asked again, and had an answer for everybody so far
+    /// Whether the filter was retried and has not failed since.
     is_asked: bool,
-    /// the next wait
     next: Duration,
 }
 
 impl Unanswered {
-    /// A list of `service` was given out without an answer.
+    /// Records that a list of `service` was sent after a failed call.
     pub(super) fn note(&mut self, service: &ServiceKey, why: &PluginError) {
         if matches!(why, PluginError::CalledOff { .. }) {
-            return; // the command that ends it sends the lists again
+            return; // Releasing the quarantine pushes the lists again.
         }
         let first = || Wait { left: Duration::ZERO, is_asked: true, next: RETRY };
         let wait = self.0.entry(service.clone()).or_insert_with(first);
@@ -37,14 +36,14 @@ impl Unanswered {
             return;
         }
         let (left, next) = match why {
-            // it has a back-off of its own; and a look may come right after this
+            // Quarantine has its own backoff. Add one interval, as the next poll may be imminent.
             PluginError::Quarantined { retry_in, .. } => (*retry_in + LOOK, wait.next),
             _ => (wait.next, (wait.next * 2).min(LONGEST)),
         };
         *wait = Wait { left, is_asked: false, next };
     }
 
-    /// So much time has passed. Answers whose filter is to be asked again.
+    /// Advances the timers and returns the services that are due for a retry.
     pub(super) fn pass(&mut self, time: Duration) -> HashSet<ServiceKey> {
         let mut due = HashSet::new();
         self.0.retain(|service, wait| {
@@ -53,7 +52,7 @@ impl Unanswered {
                 return true;
             }
             if wait.is_asked {
-                return false; // and nobody went without since then
+                return false; // No failure since the retry.
             }
             due.insert(service.clone());
             (wait.left, wait.is_asked) = (wait.next, true);
@@ -71,7 +70,7 @@ mod tests {
         PluginError::Deadline { plugin: "p".into(), after: Duration::ZERO }
     }
 
-    /// After how many seconds a service is due.
+    /// Returns the number of seconds until `service` is due.
     fn due_after(unanswered: &mut Unanswered, service: &ServiceKey) -> Option<usize> {
         (1..2_000).find(|_| unanswered.pass(Duration::from_secs(1)).contains(service))
     }
@@ -81,7 +80,7 @@ mod tests {
         let service = |name| ServiceKey::new("", "", name);
         let mut unanswered = Unanswered::default();
         unanswered.note(&service("off"), &PluginError::CalledOff { plugin: "p".into() });
-        assert!(unanswered.0.is_empty(), "the command that ends that sends the lists");
+        assert!(unanswered.0.is_empty(), "releasing the quarantine pushes the lists");
         let retry_in = Duration::from_secs(30);
         let quarantined =
             |retry_in| PluginError::Quarantined { plugin: "p".into(), is_for_all: true, retry_in };
@@ -89,10 +88,10 @@ mod tests {
         unanswered.note(&service("late"), &late());
         assert_eq!(due_after(&mut unanswered, &service("late")), Some(5));
         assert_eq!(due_after(&mut unanswered, &service("quarantined")), Some(26));
-        // another service had the one call that shows whether it is over
+        // Another service got the quarantine's single trial call.
         unanswered.note(&service("quarantined"), &quarantined(Duration::from_secs(1)));
         assert_eq!(due_after(&mut unanswered, &service("quarantined")), Some(2));
-        assert_eq!(due_after(&mut unanswered, &service("late")), None, "it had an answer for everybody");
+        assert_eq!(due_after(&mut unanswered, &service("late")), None, "the retry succeeded");
         assert!(unanswered.0.is_empty());
     }
 
@@ -104,7 +103,7 @@ mod tests {
         for _ in 0..9 {
             unanswered.note(&service, &late());
             unanswered.pass(Duration::from_secs(1));
-            unanswered.note(&service, &late()); // which puts nothing off
+            unanswered.note(&service, &late()); // Does not postpone the retry.
             waits.extend(due_after(&mut unanswered, &service));
         }
         assert_eq!(waits, [4, 9, 19, 39, 79, 159, 319, 599, 599]);

@@ -1,5 +1,4 @@
-//! Fuzzy watch of 3.x clients: which services a pattern matches, what a watcher does not know yet, and when
-//! its initial set is complete. Source: Nacos `NamingFuzzyWatchContextService`, `…SyncNotifier`.
+//! Fuzzy watch of services for 3.x clients. Source: Nacos `NamingFuzzyWatchContextService`, `…SyncNotifier`.
 
 mod budget;
 mod pattern;
@@ -18,48 +17,48 @@ use std::sync::Arc;
 
 /// Services that one pattern may match. Source: Nacos `nacos.naming.fuzzy.watch.max.pattern.match.service.count`.
 pub(super) const MAX_MATCHES: usize = 500;
-/// Longest service key that is remembered as missing, bytes.
+/// Maximum length of a client's service key that can be reported as deleted.
 const LONGEST_KEY: usize = 1_024;
 /// Services in one message. Source: Nacos `NamingFuzzyWatchSyncNotifier`.
 const BATCH: usize = 10;
-/// From a request to its first answer, in milliseconds. Source: Nacos `PushConfig`, fuzzy watch delay.
+/// Delay from a request to its first sync. Source: Nacos `PushConfig`, fuzzy watch delay.
 const SYNC_DELAY: Millis = Millis(1_000);
-/// From the last acknowledgement to the finish message, in milliseconds.
+/// Delay from the last acknowledgement to the finish message.
 const FINISH_DELAY: Millis = Millis(500);
-/// From the end of the hold after a start to the deletions that were held, in milliseconds: what the registry itself
-/// tells at that end goes first.
+/// Delay from the end of the restart hold to the held deletions, so that the registry's own notifications go
+/// first.
 const AFTER_HOLD: Millis = Millis(1_000);
-/// Deletions that are held on one node at a time; more are told at once.
+/// Maximum number of held deletions. Further ones are sent at once.
 const MOST_HELD: usize = 1 << 17;
-/// From a failed message to its next try, in milliseconds.
+/// Delay before a failed message is retried.
 const RETRY_DELAY: Millis = Millis(1_000);
 
-/// One message to a watcher, as JSON between `{"headers":{},"requestId":"…",` and `,"module":"naming"}`.
+/// A message to a watcher, without the `headers`, `requestId` and `module` fields.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub(super) enum WatchMessage {
     /// `NamingFuzzyWatchSyncRequest`
     #[serde(rename_all = "camelCase")]
     Sync {
-        /// what it is part of
+        /// Initial sync, difference or finish.
         sync_type: &'static str,
-        /// the pattern
+        /// The pattern.
         group_key_pattern: ArcStr,
-        /// at most ten
+        /// At most ten entries.
         contexts: Vec<Context>,
-        /// how many messages there are
+        /// Number of messages in this sync.
         total_batch: usize,
-        /// which one this is, from 1
+        /// Position of this message, from 1.
         current_batch: usize,
     },
     /// `NamingFuzzyWatchChangeNotifyRequest`
     #[serde(rename_all = "camelCase")]
     Change {
-        /// always `FUZZY_WATCH_RESOURCE_CHANGED`
+        /// Always `FUZZY_WATCH_RESOURCE_CHANGED`.
         sync_type: &'static str,
-        /// the service
+        /// The service.
         service_key: String,
-        /// what happened to it
+        /// Whether it was added or deleted.
         changed_type: &'static str,
     },
 }
@@ -80,7 +79,7 @@ const ADD: &str = "ADD_SERVICE";
 const DELETE: &str = "DELETE_SERVICE";
 
 impl WatchMessage {
-    /// The type name of the payload that carries it.
+    /// Returns the payload type.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Sync { .. } => "NamingFuzzyWatchSyncRequest",
@@ -95,7 +94,7 @@ impl WatchMessage {
         }
     }
 
-    /// Whether what it says of a single service is so.
+    /// Returns whether a change notification still reflects the service's state.
     fn is_true(&self, there: &impl Fn(&str) -> bool) -> bool {
         match self {
             Self::Sync { .. } => true,
@@ -108,36 +107,34 @@ impl WatchMessage {
     }
 }
 
-/// What there is to a pattern that is watched.
+/// The state of an accepted watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Watched {
-    /// some services, or none
     Yes,
-    /// as many services as a pattern may match
+    /// The pattern matches the maximum number of services.
     Full,
 }
 
 /// A connection and one of its patterns.
 type WatcherId = (ArcStr, ArcStr);
-/// A message, and the connection it is for.
+/// A message and its connection id.
 pub(super) type Addressed = (ArcStr, Arc<WatchMessage>);
 
-/// Who watches what. Time is an argument; what is due is taken out with [`Watches::due`].
+/// The fuzzy watches of this node. The caller passes the time and polls [`FuzzyWatches::due`].
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     patterns: BTreeMap<ArcStr, OwnedPattern>,
     watchers: BTreeMap<WatcherId, Watcher>,
-    /// messages that failed or wait
+    /// Delayed messages and retries.
     timers: BTreeMap<(Millis, u64), Addressed>,
-    /// differences to tell
     syncs: BTreeMap<WatcherId, Difference>,
-    /// deletions that are not told before the hold after the start is over: a service may only not be back yet
+    /// Deletions held until the restart hold ends, since the service may still register again.
     held: BTreeMap<WatcherId, Vec<String>>,
     held_until: Millis,
     serial: u64,
 }
 
-/// What a watcher did not know when it asked. It is looked at again when it is told.
+/// The difference between a watcher's set and the registry. It is checked again before it is sent.
 #[derive(Debug)]
 struct Difference {
     due: Millis,
@@ -149,12 +146,12 @@ struct Difference {
 #[derive(Debug)]
 struct Watcher {
     initializing: bool,
-    /// messages of the first difference that were not acknowledged yet
+    /// Unacknowledged messages of the initial sync.
     open: usize,
 }
 
 impl Watches {
-    /// No deletion is told before `until`, unless it was seen to happen.
+    /// Creates watches that hold back inferred deletions until `until`.
     pub(super) fn holding(until: Millis) -> Self {
         Self { held_until: until + AFTER_HOLD, ..Self::default() }
     }
@@ -191,7 +188,7 @@ impl Watches {
         Some(displaced)
     }
 
-    /// What the watcher has to be told that knows the services `received`, where there are `services`.
+    /// Schedules a sync of the difference between the client's `received` set and `services`.
     pub(super) fn compare<'a>(
         &mut self,
         now: Millis,
@@ -205,7 +202,7 @@ impl Watches {
         let full = matches.len() >= MAX_MATCHES;
         let watcher = (id.clone(), pattern.text().clone());
         let added: Vec<String> = matches.difference(received).cloned().collect();
-        // At the limit nobody can tell a service that is gone from one that is beyond the limit.
+        // At the limit, a deleted service cannot be told from one beyond the limit.
         let gone = received.difference(&matches).filter(|key| !full && key.len() <= LONGEST_KEY);
         let mut gone: Vec<String> = gone.take(MAX_MATCHES).cloned().collect();
         self.held.remove(&watcher);
@@ -220,8 +217,8 @@ impl Watches {
         if full { Watched::Full } else { Watched::Yes }
     }
 
-    /// The messages that tell a watcher of a difference, as far as it is still one. Deletions are told once more in
-    /// messages of their own: nacos-client 3.2.1 looks for none in a difference.
+    /// Builds the messages for the part of a difference that still holds. Deletions are repeated as separate
+    /// messages, because nacos-client 3.2.1 ignores them in a sync.
     fn tell(
         &mut self,
         watcher: &WatcherId,
@@ -269,7 +266,7 @@ impl Watches {
         self.drop_unused();
     }
 
-    /// Forgets a connection.
+    /// Removes all watches of a connection.
     pub(super) fn forget(&mut self, id: &ArcStr) {
         self.watchers.retain(|(who, _), _| who != id);
         self.syncs.retain(|(who, _), _| who != id);
@@ -283,7 +280,7 @@ impl Watches {
         self.patterns.retain(|text, _| used.contains(text));
     }
 
-    /// A service got its first publisher, or lost its last one: who has to hear of it.
+    /// Returns the notifications for a service that got its first instance or lost its last.
     pub(super) fn changed(&self, service: &ServiceKey, added: bool) -> Vec<Addressed> {
         let matching: BTreeSet<&ArcStr> = self
             .patterns
@@ -304,7 +301,7 @@ impl Watches {
         who.into_iter().map(|id| (id.clone(), message.clone())).collect()
     }
 
-    /// A message was acknowledged; the last one of a first difference is followed by the finish message.
+    /// Records an acknowledgement. The last one of an initial sync schedules the finish message.
     pub(super) fn acknowledged(&mut self, now: Millis, id: &ArcStr, message: &WatchMessage) {
         let Some(pattern) = message.pattern() else { return };
         let Some(watcher) = self.watchers.get_mut(&(id.clone(), pattern.clone())) else { return };
@@ -319,7 +316,7 @@ impl Watches {
         }
     }
 
-    /// A message was not taken: it is sent again, while its connection and its watch are there.
+    /// Schedules a retry, if the watch still exists.
     pub(super) fn failed(&mut self, now: Millis, id: &ArcStr, message: Arc<WatchMessage>) {
         let wanted = match message.pattern() {
             Some(pattern) => self.watchers.contains_key(&(id.clone(), pattern.clone())),
@@ -330,15 +327,15 @@ impl Watches {
         }
     }
 
-    /// When [`Watches::due`] has something.
+    /// Returns when the next message is due.
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         let held = (!self.held.is_empty()).then_some(self.held_until);
         let syncs = self.syncs.values().map(|sync| sync.due).min();
         self.timers.keys().next().map(|(due, _)| *due).into_iter().chain(held).chain(syncs).min()
     }
 
-    /// Takes out what is to be sent by now. `there` says whether there is a service of that key, so that what changed
-    /// since a message was meant is not told: its change was.
+    /// Removes and returns the messages that are due. Entries that `exists` shows to be outdated are dropped;
+    /// their change has been notified separately.
     pub(super) fn due(&mut self, now: Millis, there: impl Fn(&str) -> bool) -> Vec<Addressed> {
         let later = self.timers.split_off(&(now + Millis(1), 0));
         let again = std::mem::replace(&mut self.timers, later).into_values();

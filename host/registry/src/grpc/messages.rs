@@ -1,4 +1,4 @@
-//! Bodies of requests about services. Source: Nacos `com.alibaba.nacos.api.naming.remote`.
+//! Bodies of naming requests. Source: Nacos `com.alibaba.nacos.api.naming.remote`.
 
 use muster_core::{Instance, Metadata, ServiceKey};
 use muster_protocols::grpc::lenient;
@@ -40,7 +40,7 @@ service_request! {
         #[serde(rename = "type", deserialize_with = "lenient::text")]
         pub kind: String,
         pub instance: Option<InstanceBody>,
-        /// parsed once their number is checked
+        /// Parsed once their number is checked.
         pub instances: Option<Box<RawValue>>,
     }
 }
@@ -86,7 +86,7 @@ impl Default for InstanceBody {
 }
 
 impl InstanceBody {
-    /// The instance; none when the port is out of range. A negative weight counts as 0.
+    /// Returns the instance, or `None` if the port is out of range. A negative weight counts as 0.
     pub(super) fn instance(&self) -> Option<Instance> {
         Some(Instance {
             cluster: muster_core::ids::cluster(self.cluster_name.trim()),
@@ -143,7 +143,7 @@ pub(super) struct ListRequest {
 pub(super) struct WatchRequest {
     #[serde(deserialize_with = "lenient::text")]
     pub group_key_pattern: String,
-    /// what the client knows already
+    /// The services that the client already knows.
     pub received_group_keys: Option<BTreeSet<String>>,
     #[serde(deserialize_with = "lenient::text")]
     pub watch_type: String,

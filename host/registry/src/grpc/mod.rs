@@ -1,5 +1,4 @@
-//! What gRPC answers and sends of services. Requests are answered in `requests`, pushes fanned out in `push`, patterns watched in
-//! `fuzzy`. What a connection published goes with it, at once.
+//! The naming module of the gRPC server: requests, pushes and fuzzy watches.
 
 mod fuzzy;
 mod messages;
@@ -31,19 +30,19 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use watch::Watching;
 
-/// Subscribers that may wait for a fan-out at a time.
+/// Maximum number of subscribers queued for a push.
 const MOST_WAITING: usize = 1 << 20;
-/// Pause after a step that was not taken.
+/// Delay before a step is retried when the naming executor is overloaded.
 const PAUSE: Duration = Duration::from_millis(100);
-/// What clients say they are that register and subscribe.
+/// The module label of naming connections.
 const NAMING: &str = "naming";
 
-/// What of the settings counts for services.
+/// Settings of the naming module.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// how long after the start nobody is told that a service has gone which may only not be back yet
+    /// How long after the start deletions of services are held back.
     pub restart_hold: Millis,
-    /// limits of parameters
+    /// Parameter limits.
     pub limits: Limits,
 }
 
@@ -53,9 +52,8 @@ impl Default for Options {
     }
 }
 
-/// See the module. Shared by all connections.
+/// The naming module, shared by all connections.
 pub struct Services {
-    /// for what has to find its way back here
     this: Weak<Self>,
     naming: NamingHandle,
     lists: Lists,
@@ -75,7 +73,7 @@ impl std::fmt::Debug for Services {
 }
 
 impl Services {
-    /// Over the connections of `server`.
+    /// Creates the module for the connections of `server`.
     pub fn new(
         naming: NamingHandle,
         lists: Lists,
@@ -99,7 +97,7 @@ impl Services {
         })
     }
 
-    /// Adds all requests about services.
+    /// Registers the naming requests.
     pub fn requests(self: &Arc<Self>, table: &mut Table) {
         let mut of_services = table.of(self, Thing::Services);
         of_services.write("InstanceRequest", "InstanceResponse", answers!(requests::ephemeral));
@@ -115,7 +113,7 @@ impl Services {
         of_services.read("NamingFuzzyWatchRequest", "NamingFuzzyWatchResponse", answers!(watch::watch));
     }
 
-    /// Starts to push.
+    /// Spawns the push tasks.
     pub fn start(self: &Arc<Self>, push: &Tasks) {
         let services = self.clone();
         push.spawn("grpc-push", |stop| services.push_all(stop));
@@ -137,14 +135,13 @@ impl Services {
                 () = self.watch_work.notified() => {}
                 () = stop.cancelled() => return Ok(()),
             }
-            // Told before the watches are free again: what changes later is told later.
+            // Send while holding the lock, so that later changes are sent later.
             let mut watches = self.watches();
             let due = watches.due(self.clock.now(), |key| self.is_there(key));
             due.into_iter().for_each(|(id, message)| self.tell(&id, message));
         }
     }
 
-    /// Whether there is a service of this key that has instances.
     fn is_there(&self, key: &str) -> bool {
         let service = fuzzy::service_of(key);
         let found = service.and_then(|service| self.naming.published().get(&service));
@@ -160,7 +157,7 @@ impl Services {
         }
     }
 
-    /// The head of a ServiceInfo, with the bare name that gRPC clients want (N022).
+    /// Writes the head of a ServiceInfo, with the bare service name that gRPC clients expect (N022).
     fn head(&self, service: &ServiceKey, clusters: &str, protected: bool, out: &mut Vec<u8>) {
         let head = Head {
             service,
@@ -182,23 +179,22 @@ impl Services {
             match self.naming.step(move |naming, now| naming.disconnect(now, &client)).await {
                 Ok(()) => return,
                 Err(NamingError::Stopped) => {
-                    tracing::debug!(connection = &*connection.id, "not disconnected: the node is stopping");
+                    tracing::debug!(connection = &*connection.id, "client not removed: the node is shutting down");
                     return;
                 }
-                // Its instances would stay for ever: nobody else removes what a connection published.
+                // Keep retrying: nothing else removes a connection's instances.
                 Err(NamingError::Overloaded) => tokio::time::sleep(PAUSE).await,
             }
         }
     }
 }
 
-/// The client of a connection.
 fn client(connection: &Connection) -> ClientId {
     ClientId::Connection(connection.id.clone())
 }
 
 impl Module for Services {
-    /// The client exists before the first request that may name it is let through.
+    /// Creates the client before its first request is handled.
     fn comes<'a>(&'a self, connection: &'a Arc<Connection>, setup: &'a Setup) -> BoxFuture<'a, bool> {
         let client = client(connection);
         Box::pin(async move {
@@ -207,8 +203,8 @@ impl Module for Services {
         })
     }
 
-    /// Its client goes at once, with all that it published (N225). Not when this node ends: to subscribers that are still
-    /// connected it would look as if every provider had gone.
+    /// Removes the client and its instances at once (N225). Not during shutdown, when the remaining
+    /// subscribers would see every provider disappear.
     fn goes<'a>(&'a self, connection: &'a Arc<Connection>, stopping: bool) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.watches().forget(&connection.id);

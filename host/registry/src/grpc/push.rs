@@ -1,5 +1,7 @@
-//! Pushes to connections: encoded once for all subscribers that get the same list, then one place per
-//! connection and service, from where the transport takes it when it has room.
+//! Pushes to gRPC connections.
+//!
+//! A list is encoded once for all subscribers that get the same one, and queued in one slot per connection
+//! and service.
 
 use super::{Services, client};
 use crate::encoded::Which;
@@ -17,11 +19,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// A service as it is sent to all subscribers that get the same list: encoded once, shared.
+/// An encoded list, shared by its recipients.
 struct List {
     services: Arc<Services>,
     service: ServiceKey,
-    /// from the ServiceInfo to the end of the message
+    /// The message from the ServiceInfo to the end.
     rest: Bytes,
 }
 
@@ -44,7 +46,7 @@ impl Question for List {
         self.services.server.pushes().acknowledged(after);
     }
 
-    /// It is made again, to this client only.
+    /// Schedules a retry for this client only.
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.services.server.pushes().failed();
@@ -52,7 +54,7 @@ impl Question for List {
             let again =
                 self.services.naming.step(move |naming, now| naming.push_failed(now, &client, &service));
             if again.await.is_err() {
-                tracing::warn!(connection = &*by.id, "a push cannot be made again: the node is stopping");
+                tracing::warn!(connection = &*by.id, "push not retried: the node is shutting down");
             }
         })
     }
@@ -64,7 +66,7 @@ impl Pusher for Services {
         let dropped = self.turns.put(since, snapshot, ours);
         if dropped > 0 {
             self.server.pushes().dropped(dropped);
-            tracing::warn!(dropped, "too many pushes wait: some subscribers were not told of a change");
+            tracing::warn!(dropped, "push queue is full; some subscribers were not notified");
         }
     }
 
@@ -78,7 +80,7 @@ impl Pusher for Services {
 }
 
 impl Services {
-    /// Fans pushes out until told to stop.
+    /// Fans out pushes until `stop` is cancelled.
     pub(super) async fn push_all(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
         self.turns.each(stop, |turn| self.fan_out(turn)).await;
         Ok(())

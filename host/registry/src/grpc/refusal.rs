@@ -1,4 +1,4 @@
-//! What the registry refuses with, and in which form.
+//! Maps registry errors to gRPC responses.
 
 use crate::catalog::SearchError;
 use crate::lists::NotCurrent;
@@ -51,7 +51,6 @@ impl From<WriteError> for Refusal {
     }
 }
 
-/// The rules do not take an instance.
 pub(super) fn not_registered(error: &RegisterError) -> Refusal {
     Refusal::Error(match error {
         RegisterError::ServiceIsPersistent(_) | RegisterError::ServiceIsEphemeral(_) => {
@@ -69,7 +68,6 @@ pub(super) fn over_quota(error: QuotaExceeded) -> Refusal {
     not_registered(&error.into())
 }
 
-/// An instance that cannot be registered.
 pub(super) fn unfit(problem: validate::InstanceProblem) -> Refusal {
     Refusal::Error(Failure::coded(codes::INVALID, problem.to_string()))
 }

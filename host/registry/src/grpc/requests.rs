@@ -1,4 +1,4 @@
-//! Requests of SDKs about services. Source: Nacos `…naming.remote.rpc.handler`.
+//! Handlers of naming requests. Source: Nacos `…naming.remote.rpc.handler`.
 
 use super::messages::{InstanceBody, InstanceRequest, ListRequest, QueryRequest, SubscribeRequest};
 use super::refusal::{not_registered, over_quota, unfit};
@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 const NO_INSTANCE: &str = "Param 'instance' is required.";
 
-/// Registering and removing. Source: Nacos `NamingRemoteConstants`.
+/// Operation types. Source: Nacos `NamingRemoteConstants`.
 const REGISTER: &str = "registerInstance";
 const DEREGISTER: &str = "deregisterInstance";
 const BATCH_REGISTER: &str = "batchRegisterInstance";
 
-/// Longest page of service names. Source: Nacos `ServiceListRequestHandler` has no limit; the v2 HTTP list has this.
+/// Maximum page size, as in the v2 HTTP list. Nacos's `ServiceListRequestHandler` has no limit.
 const LONGEST_PAGE: usize = 500;
 
 #[derive(Serialize)]
@@ -123,14 +123,14 @@ pub(super) async fn batch(ask: &Ask<'_, Services>, request: InstanceRequest) -> 
     let instances = elements.iter().map(|element| serde_json::from_str(element.get()));
     let instances = instances.collect::<Result<Vec<InstanceBody>, _>>()?;
     if instances.iter().any(|body| !body.ephemeral) {
-        return Err(Failure::coded(codes::INVALID, "a batch holds ephemeral instances only").into());
+        return Err(Failure::coded(codes::INVALID, "a batch may contain only ephemeral instances").into());
     }
     let instances = instances.iter().map(|body| checked_instance(services, body));
     publish(services, ask.connection, key, instances.collect::<Result<_, _>>()?).await?;
     Ok(ask.reply(Echo { r#type: BATCH_REGISTER }))
 }
 
-/// Publishes for a connection, unless it has gone meanwhile or is not one of a naming client.
+/// Registers instances for a connection, unless it has closed or is not a naming client.
 async fn publish(
     services: &Services,
     connection: &Arc<Connection>,
@@ -147,8 +147,8 @@ async fn publish(
     }
 }
 
-/// Takes out what a connection has in a service, whatever address it names (N238), and what is left at that
-/// address: after a restart or a failover a client may give up what it registered over an earlier connection.
+/// Removes a connection's instances from a service, whatever address the request names (N238). Also removes
+/// stale copies at that address, which the client may have registered over an earlier connection.
 async fn withdraw(
     services: &Services,
     connection: &Connection,
@@ -217,7 +217,7 @@ pub(super) async fn query(ask: &Ask<'_, Services>, request: QueryRequest) -> Out
     service_info(ask, &key, &request.cluster, healthy_only).await
 }
 
-/// A successful response with the list of a service, whose hosts are encoded already.
+/// Builds a successful response from a service's pre-encoded hosts.
 async fn service_info(
     ask: &Ask<'_, Services>,
     key: &ServiceKey,

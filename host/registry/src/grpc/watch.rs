@@ -11,13 +11,12 @@ use muster_core::fuzzy::Pattern;
 use muster_protocols::grpc::{Ask, Connection, Empty, Failure, Outcome, Question, asked, codes};
 use std::sync::Arc;
 
-/// Messages in a row that a client may leave unanswered; each is sent again.
+/// Consecutive unacknowledged messages after which the connection is closed.
 const MOST_UNTAKEN: u32 = 1_000;
 
-/// Characters of a wrong pattern that are shown.
+/// Maximum length of an invalid pattern in an error message.
 const SHOWN: usize = 256;
 
-/// A message to a watcher.
 pub(super) struct Watching {
     pub(super) services: Arc<Services>,
     pub(super) message: Arc<WatchMessage>,
@@ -42,7 +41,7 @@ impl Question for Watching {
 
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         if by.not_taken() > MOST_UNTAKEN {
-            tracing::info!(connection = &*by.id, "connection closed: it takes no fuzzy watch");
+            tracing::info!(connection = &*by.id, "closing connection: fuzzy watch messages are not acknowledged");
             by.close.cancel();
         } else {
             self.services.watches().failed(self.services.clock.now(), &by.id, self.message.clone());
@@ -90,7 +89,7 @@ pub(super) async fn watch(ask: &Ask<'_, Services>, request: WatchRequest) -> Out
     let received = request.received_group_keys.as_ref().unwrap_or(&nothing);
     let watched = services.watches().compare(now, &connection.id, &pattern, received, alive.iter());
     if services.server.connection(&connection.id).is_none() {
-        // It ended meanwhile, perhaps before there was a watch to forget.
+        // The connection closed in the meantime, perhaps before the watch was added.
         services.watches().forget(&connection.id);
     }
     services.watch_work.notify_one();

@@ -1,11 +1,12 @@
-//! What a user agent says about its client: its kind, its version, and whether it hears UDP pushes.
+//! Derives a client's support for UDP pushes from its user agent.
 
 use muster_core::switches::Switches;
 
-/// How Nacos servers introduce themselves to each other.
+/// User agent prefix of Nacos servers.
 pub(crate) const SERVER_PREFIX: &str = "Nacos-Server";
 
-/// Whether a client of this agent is told of changes by UDP. Source: Nacos `UdpPushService.canEnablePush`.
+/// Returns whether a client with this user agent gets UDP pushes. Source: Nacos
+/// `UdpPushService.canEnablePush`.
 pub(crate) fn hears_udp(agent: &str, switches: &Switches) -> bool {
     if !switches.push_enabled {
         return false;
@@ -19,12 +20,12 @@ pub(crate) fn hears_udp(agent: &str, switches: &Switches) -> bool {
         ("Nacos-CSharp-Client", &switches.push_csharp_version),
     ];
     let least = kinds.iter().find(|(prefix, _)| agent.starts_with(prefix)).map(|(_, least)| *least);
-    // Every query of a subscriber asks this, and a search for text is prepared longer than an agent is.
+    // This runs for every poll, and `str::find` takes longer to set up than to scan a user agent.
     let mark = agent.as_bytes().windows(2).position(|two| two == b":v");
     least.zip(mark).is_some_and(|(least, mark)| at_least(&agent[mark + 2..], least))
 }
 
-/// Numeric comparison, number by number; a missing one is 0.
+/// Compares versions numerically; missing components are 0.
 fn at_least(version: &str, least: &str) -> bool {
     numbers(version).cmp(numbers(least)) != std::cmp::Ordering::Less
 }

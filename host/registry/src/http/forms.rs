@@ -1,4 +1,4 @@
-//! Parameters as typed things. Shared by all generations, which differ in spelling and in words for errors.
+//! Parses request parameters into typed values, for all API versions.
 
 use super::call::Call;
 use super::codes;
@@ -18,27 +18,21 @@ use muster_core::validate;
 use serde::{Deserialize, Deserializer};
 use std::collections::HashSet;
 
-/// The service a request is about: `serviceName`, with the group in it or in `groupName`.
+/// Returns the service of a request: `serviceName`, with the group in it or in `groupName`.
 ///
 /// # Errors
-/// Missing, or a grouped name without a group or a name; or nothing that whoever asks may read, or write where that is asked for.
+/// The name is missing or malformed, or the caller lacks the route's permission for it.
 pub(crate) fn service(call: &Call<'_>) -> Result<ServiceKey, ApiError> {
     service_named(call, call.params.required("serviceName")?)
 }
 
-/// As [`service`], where Nacos leaves the check to its framework.
-///
-/// # Errors
-/// As [`service`].
+/// Like [`service`], with the error text of Nacos's web framework for a missing name.
 pub(crate) fn service_in_framework(call: &Call<'_>) -> Result<ServiceKey, ApiError> {
     let missing = || ApiError::missing_in_framework("serviceName");
     service_named(call, call.params.get("serviceName").ok_or_else(missing)?)
 }
 
-/// As [`service`], for the calls of v2 that insist on a grouped name.
-///
-/// # Errors
-/// As [`service`], and for a bare name.
+/// Like [`service`], for the v2 routes that require a grouped name.
 pub(crate) fn service_grouped(call: &Call<'_>) -> Result<ServiceKey, ApiError> {
     let name = call.params.required("serviceName")?;
     if split_grouped(name).is_none() {
@@ -73,45 +67,30 @@ pub(crate) fn cluster<'s>(call: &'s Call<'_>) -> &'s str {
     call.params.get_any(&["clusterName", "cluster"]).unwrap_or(DEFAULT_CLUSTER)
 }
 
-/// `ip` and `port`.
-///
-/// # Errors
-/// Missing, or a port that is none.
+/// Returns `ip` and `port`.
 pub(crate) fn address<'s>(call: &'s Call<'_>) -> Result<(&'s str, u16), ApiError> {
     Ok((call.params.required("ip")?, call.params.required_number("port")?))
 }
 
-/// `aggregation`: whether to ask the other members, too. True when it is not given.
-///
-/// # Errors
-/// A word that is not a truth value.
+/// Returns `aggregation`: whether to query the other members too. Default: `true`.
 pub(crate) fn aggregation(call: &Call<'_>) -> Result<bool, ApiError> {
     Ok(call.params.flag("aggregation", call.spelling())?.unwrap_or(true))
 }
 
-/// `ephemeral`, which follows the switch `defaultInstanceEphemeral` when it is not given (N060).
-///
-/// # Errors
-/// A word that is not a truth value.
+/// Returns `ephemeral`. Default: the switch `defaultInstanceEphemeral` (N060).
 pub(crate) fn ephemeral(call: &Call<'_>) -> Result<bool, ApiError> {
     let given = call.params.flag("ephemeral", call.spelling())?;
     Ok(given.unwrap_or_else(|| call.app.naming.switches().default_instance_ephemeral))
 }
 
-/// `weight`, none when it is not given.
-///
-/// # Errors
-/// Not a number, or out of range.
+/// Returns the validated `weight`, if given.
 pub(crate) fn weight(call: &Call<'_>) -> Result<Option<f64>, ApiError> {
     let weight = call.params.number("weight")?;
     weight.map_or(Ok(()), validate::weight).map_err(unfit)?;
     Ok(weight)
 }
 
-/// `enabled`, or `enable` on v1; none when neither is given.
-///
-/// # Errors
-/// A word that is not a truth value.
+/// Returns `enabled`, or `enable` on v1, if given.
 pub(crate) fn enabled(call: &Call<'_>) -> Result<Option<bool>, ApiError> {
     let given = call.params.flag("enabled", call.spelling())?;
     match call.version {
@@ -120,10 +99,8 @@ pub(crate) fn enabled(call: &Call<'_>) -> Result<Option<bool>, ApiError> {
     }
 }
 
-/// A whole instance of a registration, deregistration or update.
-///
-/// # Errors
-/// What is missing or malformed, in the order in which Nacos looks.
+/// Parses the instance of a registration, deregistration or update. Parameters are checked in the same order
+/// as in Nacos.
 pub(crate) fn instance(call: &Call<'_>) -> Result<(ServiceKey, Instance), ApiError> {
     let service = service(call)?;
     let (ip, port) = address(call)?;
@@ -140,10 +117,8 @@ pub(crate) fn instance(call: &Call<'_>) -> Result<(ServiceKey, Instance), ApiErr
     Ok((service, instance))
 }
 
-/// Metadata: a JSON object, or `k=v,k=v`. Commas at the end and spaces around keys and values mean nothing.
-///
-/// # Errors
-/// Text that is neither (N053).
+/// Parses metadata: a JSON object or `k=v,k=v` (N053). Trailing commas and spaces around keys and values are
+/// ignored.
 pub(crate) fn metadata(text: Option<&str>) -> Result<Metadata, ApiError> {
     let Some(text) = text.filter(|text| *text != "null") else { return Ok(Metadata::new()) };
     let incorrect = |why: &str| {
@@ -166,7 +141,7 @@ pub(crate) fn metadata(text: Option<&str>) -> Result<Metadata, ApiError> {
     pieces.split(',').map(pair).collect::<Option<Metadata>>().ok_or_else(|| incorrect(""))
 }
 
-/// Numbers and truth values count as their text, a null as left out.
+/// Numbers and booleans are read as strings; nulls are skipped.
 #[derive(Debug, Default)]
 struct MetadataJson(Metadata);
 
@@ -176,7 +151,7 @@ impl<'de> Deserialize<'de> for MetadataJson {
     }
 }
 
-/// The JSON of a beat. Everything else that old clients send is ignored.
+/// The `beat` parameter. Other fields that old clients send are ignored.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct BeatJson {
@@ -187,10 +162,7 @@ struct BeatJson {
     metadata: Option<MetadataJson>,
 }
 
-/// A beat: the `beat` JSON wins over the parameters (N091).
-///
-/// # Errors
-/// No address in either, malformed JSON, or an instance that could not be registered.
+/// Parses a heartbeat. The `beat` JSON takes precedence over the other parameters (N091).
 pub(crate) fn beat(call: &Call<'_>) -> Result<Beat, ApiError> {
     let Some(text) = call.params.get("beat") else {
         let (ip, port) = address(call)?;
@@ -222,7 +194,7 @@ fn beat_of(call: &Call<'_>, json: BeatJson) -> Result<Beat, ApiError> {
     Ok(Beat { ip, port, full: Some(full) })
 }
 
-/// What is inside the JSON has to satisfy the same limits as parameters do.
+/// Applies the parameter limits to the values in the JSON.
 fn check_beat(call: &Call<'_>, ip: &str, cluster: &str, metadata: &Metadata) -> Result<(), ApiError> {
     let limits = &call.app.limits;
     if limits.check {
@@ -234,24 +206,18 @@ fn check_beat(call: &Call<'_>, ip: &str, cluster: &str, metadata: &Metadata) -> 
     Ok(())
 }
 
-/// The settings of a service beside its name.
+/// The parameters of a request to create or update a service.
 pub(crate) struct ServiceForm {
-    /// which service
     pub(crate) service: ServiceKey,
-    /// share of healthy instances at which protection begins
+    /// Share of healthy instances at which protection begins.
     pub(crate) protect_threshold: f32,
-    /// free key/value pairs
     pub(crate) metadata: Metadata,
-    /// who may be sent what
     pub(crate) selector: Selector,
-    /// whether it holds ephemeral instances; v1 services are persistent
+    /// Whether it holds ephemeral instances; v1 services are persistent.
     pub(crate) ephemeral: bool,
 }
 
-/// A service to create or update.
-///
-/// # Errors
-/// What is missing or malformed.
+/// Parses the parameters of a service.
 pub(crate) fn service_form(call: &Call<'_>, service: ServiceKey) -> Result<ServiceForm, ApiError> {
     call.app.limits.quotas.check_selector(call.params.or("selector", "")).map_err(over_quota)?;
     Ok(ServiceForm {
@@ -266,10 +232,7 @@ pub(crate) fn service_form(call: &Call<'_>, service: ServiceKey) -> Result<Servi
     })
 }
 
-/// `protectThreshold`; a number that is none would switch protection off unseen.
-///
-/// # Errors
-/// Not a number.
+/// Returns `protectThreshold`. NaN is rejected, since it would silently disable protection.
 pub(crate) fn threshold(call: &Call<'_>) -> Result<Option<f32>, ApiError> {
     match call.params.number::<f32>("protectThreshold")? {
         Some(threshold) if threshold.is_nan() => Err(ApiError::not_a_number("NaN")),
@@ -285,10 +248,7 @@ struct SelectorJson {
     expression: Option<String>,
 }
 
-/// A selector: JSON, which some clients encode twice.
-///
-/// # Errors
-/// Malformed, or of a type nobody knows.
+/// Parses a selector's JSON, which some clients percent-encode twice.
 pub(crate) fn selector(text: Option<&str>) -> Result<Selector, ApiError> {
     let Some(text) = text else { return Ok(Selector::None) };
     let json = read_selector(text).or_else(|| {

@@ -1,4 +1,4 @@
-//! What stands before the routes of services: the v1 filter chain, and the limits of parameters.
+//! Filters in front of the naming routes: the v1 traffic filter and parameter limits.
 
 use super::Limits;
 use super::agent::SERVER_PREFIX;
@@ -19,13 +19,13 @@ use std::sync::Arc;
 /// Paths that the v1 filter chain covers.
 pub const V1_NAMING: &str = "/v1/ns/";
 
-/// Stands before the routes of services.
+/// Filters requests to the naming routes.
 pub struct Traffic {
-    /// whose switches can close them
+    /// Provides the switches.
     pub naming: NamingHandle,
-    /// whether this node serves
+    /// Whether this node is serving.
     pub status: Arc<NodeStatus>,
-    /// limits of parameters
+    /// Parameter limits.
     pub limits: Limits,
 }
 
@@ -39,15 +39,11 @@ impl Gate for Traffic {
     }
 }
 
-/// Paths whose parameters have limits.
 fn is_naming(path: &str) -> bool {
     ["/v1/ns/", "/v2/ns/", "/v3/client/ns/", "/v3/admin/ns/"].iter().any(|prefix| path.starts_with(prefix))
 }
 
-/// The traffic gate of v1: limited addresses first, then the status of the node.
-///
-/// Source: Nacos `TrafficReviseFilter`. The routing of ephemeral writes to the member that owns the client
-/// (Nacos `DistroFilter`) comes after this and the name gate; a node on its own owns every client.
+/// The v1 traffic filter: limited URLs first, then the node's status. Source: Nacos `TrafficReviseFilter`.
 fn traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Option<Reply> {
     if let Some(limited) = limited(head, switches) {
         return Some(reply::empty(limited));
@@ -70,7 +66,7 @@ fn traffic(head: &Parts, switches: &Switches, status: &NodeStatus) -> Option<Rep
     Some(reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("server is {}now, {detail}", now.word())))
 }
 
-/// Whether address and query start with an entry of the switch `limitedUrlMap`.
+/// Returns the configured status if the path and query start with an entry of the switch `limitedUrlMap`.
 fn limited(head: &Parts, switches: &Switches) -> Option<StatusCode> {
     if switches.limited_url_map.is_empty() {
         return None;
@@ -80,10 +76,7 @@ fn limited(head: &Parts, switches: &Switches) -> Option<StatusCode> {
     StatusCode::from_u16(*entry.1).ok()
 }
 
-/// The limits of every naming parameter, in every generation. Source: Nacos `ParamCheckerFilter`.
-///
-/// # Errors
-/// [`ParamProblem`], the first one found.
+/// Validates the naming parameters and returns the first problem. Source: Nacos `ParamCheckerFilter`.
 fn limits(params: &Params<'_>, applied: &Limits) -> Result<(), ParamProblem> {
     if !applied.check {
         return Ok(());
@@ -108,7 +101,7 @@ fn service_name(value: &str) -> Result<(), ParamProblem> {
     }
 }
 
-/// Text that is short enough as it stands cannot hold too much.
+/// Parses only values whose raw length exceeds the limit.
 fn metadata(value: &str, max: usize) -> Result<(), ParamProblem> {
     if value.len() <= max {
         return Ok(());

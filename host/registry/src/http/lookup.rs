@@ -1,8 +1,8 @@
-//! `/v1/core/cluster/switch/lookup`, `/v2/core/cluster/lookup`, `/v3/admin/core/cluster/lookup`: another source of
-//! the member list while the node runs. Source: Nacos `NacosClusterController`, `NacosClusterControllerV2`, `…V3`.
+//! Routes that switch the member lookup at run time. Source: Nacos `NacosClusterController`,
+//! `NacosClusterControllerV2`, `…V3`.
 //!
-//! The call names the lookup, the settings file says all about it: an address that anybody could send would have this
-//! node ask wherever that is, and the next start would find other members than this one has.
+//! The request names only the type; the settings file has the rest. An address in the request could make the
+//! node contact any host, and would be lost at the next start.
 
 use super::error::ApiError;
 use super::error::Dialect;
@@ -18,7 +18,6 @@ const V1: Family = Family::new(Version::V1, Dialect::Rest).behind(Gate::Admin, "
 const V2: Family = Family::new(Version::V2, Dialect::Envelope).behind(Gate::Admin, "/v3/admin/core/cluster");
 const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Routes<'_, LookupHandle>) {
     let families = [
         (V1, POST, "/v1/core/cluster/switch/lookup"),
@@ -30,7 +29,7 @@ pub(super) fn routes(table: &mut Routes<'_, LookupHandle>) {
     }
 }
 
-/// The type, where it is not a parameter.
+/// A JSON body, as an alternative to the `type` parameter.
 #[derive(Default, Deserialize)]
 struct Asked {
     #[serde(rename = "type")]
@@ -49,7 +48,7 @@ impl From<SwitchError> for ApiError {
     fn from(error: SwitchError) -> Self {
         match error {
             SwitchError::Settings(_) | SwitchError::Secret(_) => Self::illegal(
-                "the settings file is not accepted as it is; the log of this node and `muster check-config` say why",
+                "the settings file is invalid; see this node's log or run `muster check-config`",
             ),
             SwitchError::NoFile
             | SwitchError::Plugins(_)

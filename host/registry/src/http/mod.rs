@@ -1,5 +1,7 @@
-//! The HTTP APIs of the registry, v1 to v3. What all generations do alike is in `ops`; they differ in how they ask (`forms`) and
-//! how they say what went wrong. Nothing here decides rules of naming.
+//! The registry's HTTP APIs, v1 to v3.
+//!
+//! `ops` has the operations that all versions share, and `forms` parses their parameters. The naming rules
+//! themselves are in `muster-core`.
 
 mod agent;
 mod forms;
@@ -38,27 +40,27 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
-/// Where the routes of services are declared.
+/// Route tables of the naming API.
 pub(crate) mod router {
     pub(crate) use muster_protocols::http::router::*;
-    /// Routes that work on [`Services`](super::Services).
+    /// Routes with access to [`NamingApi`](super::NamingApi).
     pub(crate) type Table<'t> = Routes<'t, super::Services>;
 }
 
-/// A request about services.
+/// Requests of the naming API.
 pub(crate) mod call {
-    /// A request to one of the routes that work on [`Services`](super::Services).
+    /// A request with access to [`NamingApi`](super::NamingApi).
     pub(crate) type Call<'a> = muster_protocols::http::Call<'a, super::Services>;
 }
 
-/// Limits of parameters.
+/// Limits of naming parameters.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// whether they apply. Source: Nacos `nacos.core.param.check.enabled`
+    /// Whether parameters are validated. Source: Nacos `nacos.core.param.check.enabled`.
     pub check: bool,
-    /// longest metadata, UTF-16 units. Source: Nacos `nacos.naming.service.metadata.length`
+    /// Maximum metadata length in UTF-16 units. Source: Nacos `nacos.naming.service.metadata.length`.
     pub metadata_length: usize,
-    /// limits that apply even without `check`
+    /// Limits that apply even without `check`.
     pub quotas: Quotas,
 }
 
@@ -68,64 +70,64 @@ impl Default for Limits {
     }
 }
 
-/// What the routes of services work on.
+/// Shared state of the naming routes.
 pub struct Services {
-    /// where changes go, and what queries read
+    /// The naming executor.
     pub naming: NamingHandle,
-    /// lists as readers get them
+    /// Builds instance lists.
     pub lists: Lists,
-    /// how pushes by UDP went
+    /// UDP push statistics.
     pub pushes: UdpPush,
-    /// the plugins, for the settings of checkers
+    /// Validates checker settings.
     pub plugins: PluginHost,
-    /// what they may have and reach
+    /// Grants of plugins.
     pub grants: Grants,
-    /// the members
+    /// The member list.
     pub members: Roster,
-    /// requests to the other members
+    /// Sends requests to other members.
     pub peers: Peers,
-    /// the connections of SDKs
+    /// The gRPC server, for connection details.
     pub grpc: Arc<Server>,
-    /// whether this node serves
+    /// Whether this node is serving.
     pub status: Arc<NodeStatus>,
-    /// how busy the machine is
+    /// Machine load.
     pub machine: Arc<Machine>,
-    /// the time
+    /// The clock.
     pub clock: Clock,
-    /// limits of parameters
+    /// Parameter limits.
     pub limits: Limits,
-    /// the port that is shown to people
+    /// The advertised HTTP port.
     pub port: u16,
 }
 
 impl Services {
-    /// What queries read.
+    /// Returns the published snapshots.
     pub fn published(&self) -> &Published {
         self.naming.published()
     }
 }
 
-/// What the routes of plugins work on.
+/// Shared state of the plugin routes.
 pub struct Plugins {
-    /// those that are loaded
+    /// The loaded plugins.
     pub plugins: PluginHost,
-    /// what they may have and reach
+    /// Grants of plugins.
     pub grants: Grants,
-    /// which filters narrow which lists
+    /// Bindings of push filters.
     pub binder: Binder,
-    /// versions that come and go
+    /// Controls rollouts.
     pub rollouts: Rollouts,
-    /// how they are doing
+    /// Status of plugin versions.
     pub lives: Lives,
-    /// where changes are agreed on
+    /// Proposes cluster-wide changes.
     pub naming: NamingHandle,
-    /// the members
+    /// The member list.
     pub members: Roster,
-    /// connections to them; none for a node that is alone
+    /// Connections to the members; `None` on a standalone node.
     pub links: Option<Links>,
 }
 
-/// Adds all routes of the registry.
+/// Registers all routes of the registry.
 pub fn routes(
     table: &mut Table,
     services: &Arc<Services>,
@@ -140,7 +142,7 @@ pub fn routes(
     lookup::routes(&mut table.of(lookup, Thing::Members));
 }
 
-/// Registers the requests that other members send to answer these routes for the whole cluster.
+/// Registers the member requests behind the cluster-wide routes.
 pub fn member_requests(answers: &mut Answers, services: &Arc<Services>) {
     on(answers, services, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
     on(answers, services, ops::client::CONNECTION, ops::client::respond);

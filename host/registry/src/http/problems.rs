@@ -1,4 +1,4 @@
-//! What the rules refuse, as each generation of the API says it.
+//! Maps registry errors to HTTP errors.
 
 use super::codes;
 use super::error::ApiError;
@@ -9,7 +9,6 @@ use muster_core::naming::{DeleteServiceError, QuotaExceeded, RegisterError};
 use muster_core::service::SelectorError;
 use muster_core::validate::InstanceProblem;
 
-/// An instance that cannot be registered.
 pub(crate) fn unfit(problem: InstanceProblem) -> ApiError {
     let code = match problem {
         InstanceProblem::Timing | InstanceProblem::ClusterName(_) => codes::INSTANCE_ERROR,
@@ -18,7 +17,6 @@ pub(crate) fn unfit(problem: InstanceProblem) -> ApiError {
     ApiError::refused(code, problem.to_string())
 }
 
-/// A selector that is none.
 pub(crate) fn no_selector(error: SelectorError) -> ApiError {
     match error {
         SelectorError::UnknownType | SelectorError::Expression => {

@@ -1,4 +1,5 @@
-//! `/v2/ns`: bare names with a separate group, results in an envelope. Three calls answer bare, as in Nacos.
+//! `/v2/ns`: bare service names with a separate group, and results in an envelope. Three routes have no
+//! envelope, as in Nacos.
 
 use super::call::Call;
 use super::error::{ApiError, Dialect};
@@ -17,10 +18,10 @@ use muster_core::naming::{PublisherView, Subscription};
 use muster_protocols::{later, soon};
 use serde_json::{Map, Value, json};
 
-/// What SDKs call.
+/// Routes for SDKs.
 const CLIENT: Family =
     Family::new(Version::V2, Dialect::Envelope).behind(Gate::Client, "/v3/client/ns/instance");
-/// What operators call.
+/// Routes for operators.
 const ADMIN: Family = CLIENT.behind(Gate::Admin, "/v3/admin/ns");
 
 const LIST: ListParams = ListParams { clusters: "clusterName", port: "port", ip: "ip" };
@@ -62,7 +63,7 @@ fn instance_routes(table: &mut Table<'_>) {
     let batch = "/v2/ns/instance/metadata/batch";
     table.write(ADMIN, PUT, batch, later!(batch_metadata, BatchEdit::Put));
     table.write(ADMIN, DELETE, batch, later!(batch_metadata, BatchEdit::Remove));
-    // The table knows no slash at the end; `find` looks for this one by its beginning.
+    // The router matches this route by prefix.
     table.read(ADMIN, ANY, format!("{STATUSES}*"), Run::Now(statuses));
 }
 
@@ -98,7 +99,7 @@ pub(super) async fn update(call: &Call<'_>) -> Outcome {
     Ok(reply::data_ok())
 }
 
-/// Not enveloped, and all of what it changes is required.
+/// Has no envelope, and requires all fields.
 async fn patch(call: &Call<'_>) -> Outcome {
     let service = forms::service_grouped(call)?;
     for name in ["weight", "enabled", "metadata"] {
@@ -163,7 +164,7 @@ pub(super) async fn delete_service(call: &Call<'_>) -> Outcome {
     Ok(reply::data_ok())
 }
 
-/// Both names of the namespace field, of 2.x and 3.x. Hosts are not part of it.
+/// Returns the namespace under its 2.x and 3.x field names, and no hosts.
 pub(super) fn service_detail(call: &Call<'_>) -> Outcome {
     let key = forms::service(call)?;
     let detail = service::detail(call, service::known(call, &key)?);
@@ -310,7 +311,6 @@ async fn subscribers_of(call: &Call<'_>) -> Outcome {
     each(client::subscribers(call).await?, view)
 }
 
-/// A list of views as data.
 pub(super) fn each<T>(items: Vec<T>, view: impl Fn(&T) -> Value) -> Result<reply::Reply, ApiError> {
     reply::data(&items.iter().map(view).collect::<Vec<_>>())
 }

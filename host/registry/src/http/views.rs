@@ -7,14 +7,14 @@ use muster_core::{ClientId, ServiceKey};
 use serde::Serialize;
 use serde_json::Value;
 
-/// One instance as v1 and v2 detail it; they differ in the name of the service field.
+/// An instance's details in v1 and v2, which differ in the name of the service field.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct InstanceDetail<'a> {
-    /// v1
+    /// Used by v1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) service: Option<String>,
-    /// v2
+    /// Used by v2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) service_name: Option<String>,
     pub(crate) ip: &'a str,
@@ -27,7 +27,7 @@ pub(crate) struct InstanceDetail<'a> {
 }
 
 impl<'a> InstanceDetail<'a> {
-    /// Without the name of its service.
+    /// Creates the view without a service name.
     pub(crate) fn new(instance: &'a Instance, service: &ServiceKey) -> Self {
         Self {
             service: None,
@@ -43,7 +43,7 @@ impl<'a> InstanceDetail<'a> {
     }
 }
 
-/// A selector with what Nacos adds to it.
+/// A selector with Nacos's derived fields.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SelectorView {
@@ -72,7 +72,7 @@ impl From<&Selector> for SelectorView {
     }
 }
 
-/// A cluster with its settings, as operators read it.
+/// A service cluster with its settings.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterView {
@@ -88,7 +88,7 @@ pub(crate) struct ClusterView {
 }
 
 impl ClusterView {
-    /// `checker` is the checker as operators may see it.
+    /// `checker` must already be redacted.
     pub(crate) fn new(service: &ServiceKey, name: &str, settings: &ClusterSettings, checker: Value) -> Self {
         Self {
             service_name: service.grouped(),
@@ -161,7 +161,7 @@ impl<'a> From<&'a Subscription> for SubscriberViewV3<'a> {
     }
 }
 
-/// Where pushes to a subscriber go: its address alone when it is a connection.
+/// Returns a subscriber's push address: `ip:port`, or only the IP address of a connection.
 pub(crate) fn address_of(subscription: &Subscription) -> String {
     match &subscription.client {
         ClientId::Address { address, .. } => address.to_string(),
@@ -173,13 +173,13 @@ pub(crate) fn address_of(subscription: &Subscription) -> String {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PageView<T> {
-    /// items on all pages
+    /// Items on all pages.
     pub(crate) total_count: usize,
-    /// this page, from 1
+    /// This page, from 1.
     pub(crate) page_number: usize,
-    /// how many there are
+    /// Number of pages.
     pub(crate) pages_available: usize,
-    /// what is on this one
+    /// The items of this page.
     pub(crate) page_items: T,
 }
 

@@ -1,4 +1,4 @@
-//! The last good list on disk, for a start while the source is away.
+//! On-disk cache of the last good member list, for starting while the source is unavailable.
 
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::plugin::FoundMember;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// One member as it is kept.
+/// The stored form of a member.
 #[derive(Serialize, Deserialize)]
 struct Kept {
     address: String,
@@ -29,7 +29,7 @@ impl KeptList {
         &self.0
     }
 
-    /// None when none was ever kept.
+    /// Reads the list. Returns `None` if the file does not exist.
     pub(super) fn read(&self) -> io::Result<Option<Vec<FoundMember>>> {
         let text = match std::fs::read(&self.0) {
             Ok(text) => text,
@@ -41,7 +41,7 @@ impl KeptList {
         Ok(Some(kept.into_iter().map(member).collect()))
     }
 
-    /// Replaces the file as a whole: a crash leaves the old list or the new one.
+    /// Replaces the file atomically.
     pub(super) fn write(&self, members: &[FoundMember]) -> io::Result<()> {
         let kept: Vec<Kept> = members
             .iter()

@@ -1,4 +1,4 @@
-//! Makes the source that an operator asks for while the node runs.
+//! Creates lookup sources when an operator switches the lookup at runtime.
 
 use super::plugin::{Granted, PluginSource, unknown};
 use super::{Pace, Source, SwitchError};
@@ -12,31 +12,31 @@ use muster_wasm::{PluginHost, PluginState, PluginVersion};
 use std::future::Future;
 use std::path::{Path, PathBuf};
 
-/// Makes sources.
+/// Creates lookup sources.
 pub trait Maker: Send + 'static {
-    /// What it makes.
+    /// The type of source created.
     type Source: Source;
 
-    /// A source of the kind that the operator asks for. [`Maker::settle`] follows in any case.
+    /// Creates a source of the requested kind. Always followed by [`SourceFactory::finish_switch`].
     ///
     /// # Errors
-    /// [`SwitchError`].
+    /// See [`SwitchError`].
     fn make(&mut self, kind: &str) -> impl Future<Output = Result<Made<Self::Source>, SwitchError>> + Send;
 
-    /// Says whether what was made last is used. If it is not, everything is put back as it was before.
+    /// Commits the last created source if `used`, and otherwise restores the previous state.
     fn settle(&mut self, used: bool) -> impl Future<Output = ()> + Send;
 }
 
-/// A source, and how often it is asked.
+/// A newly created source and its schedule.
 #[derive(Debug)]
 pub struct Made<S> {
-    /// the source
+    /// The source.
     pub source: S,
-    /// its bounds
+    /// Its polling limits.
     pub pace: Pace,
 }
 
-/// Makes them of plugins, by what the settings file says at that moment.
+/// Creates plugin sources from the current contents of the settings file.
 pub struct PluginMaker {
     host: PluginHost,
     rollouts: Rollouts,
@@ -51,7 +51,7 @@ pub struct PluginMaker {
 }
 
 impl PluginMaker {
-    /// Creates the maker for the node at `address`.
+    /// Creates the factory for the node at `address`.
     pub fn new(
         host: PluginHost,
         rollouts: Rollouts,
@@ -74,7 +74,7 @@ impl PluginMaker {
                 return Ok(());
             }
             is_quarantined = info.state == PluginState::CalledOff;
-            // Until the switch is settled, the source in use may be of this plugin too.
+            // Until the switch finishes, the current source may use this plugin too.
             add_missing(&mut manifest.grants.files, former.grants.files);
             add_missing(&mut manifest.grants.fetch, former.grants.fetch);
             add_missing(&mut manifest.grants.names, former.grants.names);

@@ -1,7 +1,7 @@
-//! Asks the lookup plugin who the members are, as often as it wants to be asked, and publishes the answer.
+//! Member lookup: polls the lookup plugin at the interval it requests and publishes the member list.
 //!
-//! A source that fails leaves the list as it was. The last good list is kept on disk, so that a node can start
-//! while the source is away. One task owns the source; an operator's wish for another one reaches it as a command.
+//! A failed lookup leaves the list unchanged. The last good list is cached on disk, so that a node can start
+//! while the source is unavailable. One task owns the source; operators switch it by command.
 
 mod kept;
 mod maker;
@@ -27,28 +27,29 @@ use std::sync::Arc;
 use std::time::Duration;
 use switch::Commands;
 
-/// Tries at the start before the kept list is used. Source: Nacos `nacos.core.address-server.retry` (5).
+/// Lookup attempts at startup when there is no cached list. Source: Nacos `nacos.core.address-server.retry`
+/// (5).
 const TRIES: u32 = 5;
-/// Longest wait after a failure, however many there were.
+/// Maximum delay after a failure.
 const RETRY_MOST: Duration = Duration::from_secs(30);
 
-/// Where the list comes from: a plugin, or in tests a script.
+/// A source of member lists: a plugin, or a script in tests.
 pub trait Source: Send + 'static {
-    /// Asks once. `cookie` is what came with the last list.
+    /// Looks up the members once. `cookie` is the one returned with the last list.
     ///
     /// # Errors
-    /// A text for the log.
+    /// Returns a message for the log.
     fn find(&self, cookie: Option<Vec<u8>>) -> impl Future<Output = Result<LookupAnswer, String>> + Send;
 }
 
-/// How often a source is asked.
+/// Limits on how often a source is polled.
 #[derive(Clone, Debug)]
 pub struct Pace {
-    /// `lookup.type`, for messages
+    /// `lookup.type`, for messages.
     pub name: String,
-    /// shortest wait between two look-ups
+    /// Minimum interval between lookups.
     pub min_interval: Duration,
-    /// longest wait between two look-ups
+    /// Maximum interval between lookups.
     pub max_interval: Duration,
 }
 
@@ -62,30 +63,30 @@ impl From<&settings::Lookup> for Pace {
     }
 }
 
-/// Bounds of the lookup.
+/// Options for a [`LookupTask`].
 #[derive(Clone, Debug)]
 pub struct LookupOptions {
-    /// of the first source
+    /// Schedule of the initial source.
     pub pace: Pace,
-    /// where the last good list is kept
+    /// File for the last good list.
     pub kept: PathBuf,
-    /// whether this node can have other members beside it
+    /// Whether this node can have other members.
     pub clustered: bool,
 }
 
-/// Why a node has no member list.
+/// Error returned when a node cannot get a member list at startup.
 #[derive(Debug, thiserror::Error)]
-#[error("lookup {name}: {reason}; and there is no list of an earlier run at {}", kept.display())]
+#[error("lookup {name}: {reason}; no cached member list at {}", kept.display())]
 pub struct NoMembers {
-    /// `lookup.type`
+    /// `lookup.type`.
     pub name: String,
-    /// what the source says
+    /// The source's error.
     pub reason: String,
-    /// where the last good list would be
+    /// Expected location of the last good list.
     pub kept: PathBuf,
 }
 
-/// The lookup of this node.
+/// Keeps this node's member list up to date.
 pub struct Lookup<M: Maker> {
     source: M::Source,
     maker: M,
@@ -94,19 +95,19 @@ pub struct Lookup<M: Maker> {
     clustered: bool,
     members: Members,
     cookie: Option<Vec<u8>>,
-    /// the last list: of the source, or of an earlier run
+    /// The last list, from the source or the cache.
     last: Option<Vec<FoundMember>>,
     failures: u32,
     complained: bool,
-    /// after the start
+    /// Whether startup has finished.
     serving: bool,
-    /// a list that may lack members counts although nothing is known of an earlier one
+    /// Whether to accept a list that may lack IPv6 members even if no earlier list is known.
     believes_half: bool,
     progress: Arc<LookupProgress>,
 }
 
 impl<M: Maker> Lookup<M> {
-    /// Publishes into `members`. Another source comes from `maker`.
+    /// Creates a lookup that publishes to `members` and gets replacement sources from `factory`.
     pub fn new(source: M::Source, maker: M, options: LookupOptions, members: Members) -> Self {
         let LookupOptions { pace, kept, clustered } = options;
         let progress = Arc::new(LookupProgress::new(&pace.name));
@@ -128,10 +129,10 @@ impl<M: Maker> Lookup<M> {
         }
     }
 
-    /// The first look-up. Answers when to look again.
+    /// Performs the initial lookup. Returns the delay until the next one.
     ///
     /// # Errors
-    /// [`NoMembers`] when the source fails again and again and no list was kept.
+    /// Returns [`NoMembers`] if every attempt fails and no list is cached.
     pub async fn first(&mut self) -> Result<Duration, NoMembers> {
         let mut reason = String::new();
         for attempt in 1..=TRIES {
@@ -150,7 +151,7 @@ impl<M: Maker> Lookup<M> {
         Err(NoMembers { name: self.pace.name.clone(), reason, kept: self.kept.path().to_owned() })
     }
 
-    /// Goes on looking, and takes another source when an operator says so.
+    /// Spawns the task that polls the source and handles switch commands.
     pub fn start(mut self, tasks: &Tasks, mut next: Duration) -> LookupHandle {
         let (handle, mut commands) = switch::channel(Arc::clone(&self.progress));
         (self.serving, self.believes_half) = (true, true);
@@ -165,7 +166,7 @@ impl<M: Maker> Lookup<M> {
         handle
     }
 
-    /// Waits for the next look-up or for a command, and does it. Answers when to look again.
+    /// Waits for the next lookup or command and runs it. Returns the delay until the next lookup.
     async fn turn(&mut self, next: Duration, commands: &mut Commands) -> Duration {
         let due = tokio::time::Instant::now() + next;
         tokio::select! {
@@ -180,16 +181,16 @@ impl<M: Maker> Lookup<M> {
         }
     }
 
-    /// A look-up whose failure changes nothing but the time of the next.
+    /// Polls the source. A failure is logged and only affects the returned delay.
     async fn again(&mut self) -> Duration {
         self.once().await.unwrap_or_else(|error| {
             let lookup = &self.pace.name;
-            tracing::warn!(lookup, failures = self.failures, %error, "the members could not be looked up; the last list stays");
+            tracing::warn!(lookup, failures = self.failures, %error, "member lookup failed; keeping the last list");
             self.retry()
         })
     }
 
-    /// Asks once and publishes what is new.
+    /// Polls the source once and publishes any change.
     async fn once(&mut self) -> Result<Duration, String> {
         let answer = self.ask().await.inspect_err(|_| {
             self.failures += 1;
@@ -199,7 +200,7 @@ impl<M: Maker> Lookup<M> {
             tracing::info!(
                 lookup = self.pace.name,
                 failures = self.failures,
-                "the members are looked up again"
+                "member lookup recovered"
             );
         }
         self.failures = 0;
@@ -219,11 +220,11 @@ impl<M: Maker> Lookup<M> {
         let answer = self.completed(answer)?;
         let knows_some = self.last.as_ref().is_some_and(|last| !last.is_empty());
         match &answer {
-            // Whoever is to be alone from now on is named alone.
+            // An empty list is an error: a node that is to be alone must be listed alone.
             LookupAnswer::Changed { members, .. } if members.is_empty() && knows_some => {
                 Err(SwitchError::Nobody { kind: self.pace.name.clone() }.to_string())
             }
-            // At the start the node does not start; later it stays what it is.
+            // At startup the node refuses to start instead; later it stays standalone.
             LookupAnswer::Changed { members, .. } if self.serving && self.is_too_much(members) => {
                 Err(SwitchError::Alone { kind: self.pace.name.clone() }.to_string())
             }
@@ -231,16 +232,16 @@ impl<M: Maker> Lookup<M> {
         }
     }
 
-    /// Whether a list names other members to a node that has no means to talk to them.
+    /// Returns whether the list names other members although this node is standalone.
     fn is_too_much(&self, members: &[FoundMember]) -> bool {
         !self.clustered && self.members.others_in(members) > 0
     }
 
-    /// Puts back what a list lacks because a name server tells no IPv6 addresses: the members with one that were known
-    /// before. Nobody said that they are gone.
+    /// Adds the previously known IPv6 members to a list whose name server returned no answer for IPv6. They
+    /// are not known to be gone.
     ///
     /// # Errors
-    /// No earlier list is known, and the next answer may be a whole one.
+    /// No earlier list is known, and the next response may be complete.
     fn completed(&mut self, answer: LookupAnswer) -> Result<LookupAnswer, String> {
         let LookupAnswer::Changed { mut members, cookie, next, lacks_ipv6: true } = answer else {
             return Ok(answer);
@@ -254,11 +255,11 @@ impl<M: Maker> Lookup<M> {
                 let lookup = &self.pace.name;
                 tracing::warn!(
                     lookup,
-                    "no name server tells IPv6 addresses; members that have no other are missing"
+                    "no name server answered for IPv6 addresses; IPv6-only members are missing"
                 );
                 &[]
             }
-            None => return Err("no name server says whether there are IPv6 addresses, too".to_owned()),
+            None => return Err("no name server answered the query for IPv6 addresses".to_owned()),
         };
         let is_ipv6 = |one: &&FoundMember| one.address.parse::<Ipv6Addr>().is_ok();
         let missing: Vec<_> =
@@ -267,7 +268,7 @@ impl<M: Maker> Lookup<M> {
         Ok(LookupAnswer::Changed { members, cookie, next, lacks_ipv6: true })
     }
 
-    /// Takes over a list that the source gave.
+    /// Publishes and caches a list from the source.
     fn adopt(&mut self, members: Vec<FoundMember>, cookie: Vec<u8>) {
         self.publish(&members);
         self.keep(&members);
@@ -278,7 +279,7 @@ impl<M: Maker> Lookup<M> {
         let named = self.members.found(members);
         if !named && !self.complained {
             let this = self.members.list().load()[0].address.clone();
-            tracing::warn!(node = this, "the member list lacks this node; it was added");
+            tracing::warn!(node = this, "member list does not include this node; adding it");
         }
         self.complained = !named;
         let count = self.members.list().load().len();
@@ -288,7 +289,7 @@ impl<M: Maker> Lookup<M> {
     fn keep(&self, members: &[FoundMember]) {
         if let Err(error) = self.kept.write(members) {
             let file = self.kept.path().display();
-            tracing::warn!(%file, %error, "the member list could not be kept for the next start");
+            tracing::warn!(%file, %error, "failed to cache the member list");
         }
     }
 
@@ -299,7 +300,7 @@ impl<M: Maker> Lookup<M> {
                 tracing::warn!(
                     lookup,
                     error = reason,
-                    "the members could not be looked up; starting with the last list"
+                    "member lookup failed; starting with the last list"
                 );
                 self.publish(&members);
                 self.progress.started_from_kept();
@@ -308,22 +309,22 @@ impl<M: Maker> Lookup<M> {
             Ok(None) => false,
             Err(error) => {
                 let file = self.kept.path().display();
-                tracing::warn!(%file, %error, "the kept member list cannot be read");
+                tracing::warn!(%file, %error, "failed to read the cached member list");
                 false
             }
         }
     }
 
-    /// Doubles with every failure in a row.
+    /// Returns the retry delay, which doubles with every consecutive failure.
     fn retry(&self) -> Duration {
         let doubled = self.pace.min_interval * 2_u32.saturating_pow(self.failures.clamp(1, 10) - 1);
         doubled.min(RETRY_MOST).min(self.pace.max_interval)
     }
 
-    /// Takes the source that an operator asks for, if it answers. Answers when to look again.
+    /// Switches to the requested source if it responds. Returns the delay until the next lookup.
     ///
     /// # Errors
-    /// [`SwitchError`]; the source and the list are what they were.
+    /// Returns a [`SwitchError`] and leaves the source and the list unchanged.
     async fn switch(&mut self, kind: &str) -> Result<Duration, SwitchError> {
         let running = self.pace.name.clone();
         let trying = async {
@@ -348,17 +349,17 @@ impl<M: Maker> Lookup<M> {
         });
         self.maker.settle(checked.is_ok()).await;
         let (Made { source, pace }, (members, cookie, next)) = checked.inspect_err(|error| {
-            tracing::warn!(asked = kind, running, %error, "the lookup was not switched");
+            tracing::warn!(asked = kind, running, %error, "failed to switch the lookup");
         })?;
         (self.source, self.pace, self.failures) = (source, pace, 0);
         self.members.tell("lookup", self.pace.name.clone().into());
         self.progress.switched(&self.pace.name);
         self.adopt(members, cookie);
-        tracing::info!(from = running, to = kind, "an operator switched the lookup");
+        tracing::info!(from = running, to = kind, "operator switched the lookup");
         Ok(self.pace.within(next))
     }
 
-    /// The list of an answer that may take the place of the running list.
+    /// Checks that a new source's first response can replace the current list.
     fn usable(&self, kind: &str, answer: LookupAnswer) -> Result<FirstList, SwitchError> {
         let kind = || kind.to_owned();
         let (members, cookie, next) = match answer {
@@ -376,11 +377,11 @@ impl<M: Maker> Lookup<M> {
     }
 }
 
-/// Members, cookie and the time of the next look-up.
+/// Members, cookie and the delay until the next lookup.
 type FirstList = (Vec<FoundMember>, Vec<u8>, muster_core::Millis);
 
 impl Pace {
-    /// What the source wishes, within the bounds.
+    /// Clamps the interval requested by the source.
     fn within(&self, next: muster_core::Millis) -> Duration {
         let (low, high) = (millis(self.min_interval), millis(self.max_interval));
         Duration::from_millis(next.clamp(low, high.max(low)).0)

@@ -1,4 +1,4 @@
-//! The source that is a plugin.
+//! Member source backed by a lookup plugin.
 
 use super::{NoMembers, Source};
 use crate::plugins::Component;
@@ -9,71 +9,73 @@ use muster_wasm::{LookupCall, LookupFiles, LookupNames, MemberLookup, PluginErro
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Why there is no lookup.
+/// Error returned when the lookup cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
     /// No such plugin.
-    #[error("lookup.type: there is no member lookup {kind:?}{hint}; there are: {known}")]
+    #[error("lookup.type: unknown member lookup {kind:?}{hint}; available: {known}")]
     Unknown {
-        /// as the settings say
+        /// The configured name.
         kind: String,
-        /// what may have been meant
+        /// A suggested correction, if any.
         hint: String,
-        /// those there are
+        /// The available lookups.
         known: String,
     },
-    /// The plugin does not take its settings.
+    /// The plugin rejects its settings.
     #[error("lookup.settings of {kind}: {problems}")]
     Settings {
-        /// the plugin
+        /// Plugin name.
         kind: String,
-        /// all that is wrong
+        /// All validation errors.
         problems: String,
     },
     /// A secret is missing.
     #[error("lookup.settings of {kind}: {source}")]
     Secret {
-        /// the plugin
+        /// Plugin name.
         kind: String,
-        /// which
+        /// The cause.
         #[source]
         source: SecretError,
     },
-    /// The plugin broke when it was asked about its settings.
+    /// The plugin failed while validating its settings.
     #[error("lookup {kind}: {source}")]
     Plugin {
-        /// the plugin
+        /// Plugin name.
         kind: String,
-        /// how
+        /// The cause.
         #[source]
         source: PluginError,
     },
-    /// The source does not answer.
+    /// The source does not respond.
     #[error(transparent)]
     NoMembers(#[from] NoMembers),
 }
 
-/// What a lookup may read and ask, by its manifest. Of one that is not bundled, only what the operator wrote into
-/// `[lookup.settings]` counts: it would otherwise grant itself what its own manifest and defaults name.
+/// The files, endpoints and names that a lookup's manifest requests.
+///
+/// A third-party lookup gets only what the operator wrote in `[lookup.settings]`. Otherwise it could grant
+/// itself access through its own manifest and defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Granted {
     files: Vec<String>,
     endpoints: Vec<String>,
     names: Vec<String>,
     is_bundled: bool,
-    /// files that `[plugins.grants.NAME]` names
+    /// Files listed in `[plugins.grants.NAME]`.
     by_file: BTreeSet<String>,
 }
 
 impl Granted {
-    /// The grants of the lookup `name` among `components`.
+    /// Returns the grants of the lookup `name` among `components`.
     pub fn of(components: &[Component], name: &str) -> Self {
         let plugin = |one: &&Component| {
             one.manifest.plugin.kind == PluginKind::MemberLookup && one.manifest.plugin.name == name
         };
         let Some(component) = components.iter().find(plugin) else { return Self::default() };
         let grants = component.manifest.grants.clone();
-        // by its code: a file of the operator's folder may have the name of a bundled one
+        // Compare the code: a file in `plugins.directory` may have the name of a bundled plugin.
         let is_bundled = muster_plugins_bundle::plugins().iter().any(|one| component.wasm == one.wasm);
         Self {
             files: grants.files,
@@ -84,7 +86,7 @@ impl Granted {
         }
     }
 
-    /// The files that the lookup may read when the operator `wrote` these settings.
+    /// Returns the files that the lookup may read with the `configured` settings.
     fn files(&self, wrote: &Settings) -> Vec<String> {
         let is_named =
             |file: &String| self.by_file.contains(file) || wrote.values().any(|value| value == file);
@@ -92,14 +94,14 @@ impl Granted {
         self.files.iter().filter(is_granted).cloned().collect()
     }
 
-    /// The place that the default of a setting leads to, if the manifest asks for it.
+    /// Returns the default of a setting if it is a location that the manifest requests.
     fn default_place<'a>(&self, spec: &'a SettingSpec) -> Option<&'a String> {
         let default = spec.default.as_ref().filter(|default| !default.is_empty())?;
         let is_asked = self.endpoints.contains(&spec.key) || self.names.contains(&spec.key);
         (is_asked || self.files.contains(default)).then_some(default)
     }
 
-    /// What would grant the places that only the plugin names; none when there are no such places.
+    /// Explains how to grant the locations that only the plugin names. Returns `None` if there are none.
     fn lacking(&self, descriptor: &Descriptor, wrote: &Settings) -> Option<String> {
         if self.is_bundled {
             return None;
@@ -122,22 +124,22 @@ impl Granted {
         let name = &descriptor.name;
         let files = files.map(|file| format!("add to [plugins.grants.{name}]: files = [{file:?}]"));
         let all: Vec<String> = lines.chain(files).collect();
-        let why = "if it may have what only the plugin names, ";
+        let why = "to grant the access that the plugin requests, ";
         (!all.is_empty()).then(|| format!("{why}{}", all.join("; ")))
     }
 }
 
-/// Asks a plugin.
+/// Gets the members from a plugin.
 pub struct PluginSource {
     plugin: MemberLookup,
     call: LookupCall,
 }
 
 impl PluginSource {
-    /// The plugin that the settings name, once it has judged its settings.
+    /// Creates the source for the configured plugin, after validating its settings.
     ///
     /// # Errors
-    /// [`LookupError`].
+    /// See [`LookupError`].
     pub async fn new(
         host: &PluginHost,
         secrets: &Secrets,
@@ -154,11 +156,11 @@ impl PluginSource {
         granted.by_file = settings.plugins.grants.get(kind).map(|one| one.files.clone()).unwrap_or_default();
         let (files, lacking) = (granted.files(told), granted.lacking(&descriptor, told));
         if let Some(lacking) = &lacking {
-            tracing::warn!(plugin = %kind, lacking, "the lookup asks for more than the settings grant");
+            tracing::warn!(plugin = %kind, lacking, "lookup requests more than the settings grant");
         }
         let told = secrets.resolve(&descriptor, told);
         let told = told.map_err(|source| LookupError::Secret { kind: kind.clone(), source })?;
-        // the defaults of the bundled ones are this program's own word
+        // Only the defaults of bundled plugins are trusted.
         let told = if granted.is_bundled { descriptor.with_defaults(&told) } else { told };
         let standalone = kind == STANDALONE;
         let call = LookupCall {
@@ -182,7 +184,7 @@ impl Source for PluginSource {
     }
 }
 
-/// The error for a lookup that is none of the `known` ones.
+/// Returns the error for a lookup that is not among the `known` ones.
 pub(super) fn unknown(kind: &str, known: &[String]) -> LookupError {
     let words: Vec<&str> = known.iter().map(String::as_str).collect();
     let hint = nearest(kind, &words).map(|near| format!(", did you mean {near:?}?")).unwrap_or_default();
@@ -209,7 +211,7 @@ mod tests {
     use muster_wasm::HostOptions;
     use std::path::Path;
 
-    /// A settings file in `folder` that names the lookup `kind`, and the plugins that follow from it.
+    /// Writes a settings file for the lookup `kind` to `directory` and loads its source.
     async fn source(folder: &Path, kind: &str, settings: &str) -> Result<PluginSource, LookupError> {
         let file = folder.join("muster.toml");
         let text = format!("[lookup]\ntype = \"{kind}\"\n[lookup.settings]\n{settings}\n");
@@ -246,8 +248,8 @@ mod tests {
         assert_eq!(addresses(&named).await, ["10.0.0.3"]);
     }
 
-    /// Puts a lookup of somebody else beside the settings: the bundled `name`, but with `theirs` for `ours` in its code.
-    /// Answers the settings that have it used.
+    /// Installs a third-party lookup: the bundled `name` with `ours` replaced by `theirs` in its code.
+    /// Returns the settings that enable it.
     fn foreign(folder: &Path, name: &str, ours: &str, theirs: &str, grants: &str) -> String {
         assert_eq!(ours.len(), theirs.len());
         let bundled = plugins::bundled().unwrap();
@@ -293,7 +295,7 @@ mod tests {
         let theirs = source(folder.path(), "address-server", &used).await.unwrap();
         let refused = theirs.find(None).await.unwrap_err();
         assert!(refused.ends_with(&format!("add to [lookup.settings]: url = {own:?}")), "{refused}");
-        assert!(listener.accept().is_err(), "nobody asked");
+        assert!(listener.accept().is_err(), "no request was sent");
     }
 
     #[tokio::test]

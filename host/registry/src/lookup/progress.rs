@@ -1,13 +1,13 @@
-//! How the lookup is doing, for metrics.
+//! Lookup status, for metrics.
 
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
-/// Failures in a row from which a source counts as unhealthy. Source: Nacos `maxHealthCheckFailCount` (12).
+/// Consecutive failures after which a source is unhealthy. Source: Nacos `maxHealthCheckFailCount` (12).
 const UNHEALTHY_AFTER: u32 = 12;
 
-/// How the lookup is doing. Written by its task, read by anybody.
+/// Status of the lookup. Written only by its task.
 #[derive(Debug)]
 pub struct LookupProgress {
     kind: ArcSwap<String>,
@@ -33,7 +33,7 @@ impl LookupProgress {
         let before = self.in_a_row.fetch_add(1, Ordering::Relaxed);
         if before + 1 == UNHEALTHY_AFTER {
             let lookup = self.kind.load();
-            tracing::error!(%lookup, failures = UNHEALTHY_AFTER, "the source of the members is away; the last list stays");
+            tracing::error!(%lookup, failures = UNHEALTHY_AFTER, "member source is unavailable; keeping the last list");
         }
     }
 
@@ -52,32 +52,32 @@ impl LookupProgress {
         self.answered();
     }
 
-    /// `lookup.type` of the source in use.
+    /// Returns the `lookup.type` of the current source.
     pub fn kind(&self) -> Arc<String> {
         self.kind.load_full()
     }
 
-    /// Look-ups that failed since the start.
+    /// Returns the number of failed lookups since startup.
     pub fn failures(&self) -> u64 {
         self.failures.load(Ordering::Relaxed)
     }
 
-    /// Look-ups that failed since the last that did not.
+    /// Returns the number of failed lookups since the last success.
     pub fn failures_in_a_row(&self) -> u32 {
         self.in_a_row.load(Ordering::Relaxed)
     }
 
-    /// Whether the source answered one of the last twelve times.
+    /// Returns whether one of the last twelve lookups succeeded.
     pub fn is_healthy(&self) -> bool {
         self.failures_in_a_row() < UNHEALTHY_AFTER
     }
 
-    /// Whether the list in use is that of an earlier run, because nobody has answered in this one.
+    /// Returns whether the current list is the cached one, because no lookup has succeeded since startup.
     pub fn is_from_kept_list(&self) -> bool {
         self.from_kept.load(Ordering::Relaxed)
     }
 
-    /// How often an operator gave the node another source.
+    /// Returns how often an operator has switched the source.
     pub fn switches(&self) -> u64 {
         self.switches.load(Ordering::Relaxed)
     }

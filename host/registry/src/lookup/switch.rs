@@ -1,4 +1,4 @@
-//! Another source for a node that runs: the operator's command, and why it may be refused.
+//! Switching the lookup at runtime: the command and its errors.
 
 use super::plugin::LookupError;
 use super::progress::LookupProgress;
@@ -9,84 +9,86 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Commands that may wait while one is carried out. One more is refused: two operators at once want to know.
+/// Commands that may wait while one runs. Further ones are refused, so that concurrent operators notice each
+/// other.
 const WAITING: usize = 1;
-/// Time for a new source to be made and to answer for the first time.
+/// Timeout for creating a new source and getting its first response.
 pub(super) const MOST: Duration = Duration::from_secs(20);
-/// Time for a command, one that waits before it and a look-up that is under way.
+/// Timeout for a command. Covers a queued command before it and a lookup in progress.
 const COMMAND_MOST: Duration = Duration::from_secs(60);
 
-/// Why a node keeps the lookup that it has.
+/// Error returned when the lookup cannot be switched.
 #[derive(Debug, thiserror::Error)]
 pub enum SwitchError {
-    /// Nothing says what the new lookup is told.
+    /// There is no settings file to configure the new lookup.
     #[error("this node was not started from a settings file")]
     NoFile,
-    /// The settings cannot be read or are wrong.
-    #[error("the settings are not accepted: {0}")]
+    /// The settings are unreadable or invalid.
+    #[error("invalid settings: {0}")]
     Settings(#[from] SettingsError),
-    /// A secret of the settings is not there.
+    /// A secret is missing.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// A plugin is not as it should be.
+    /// A plugin cannot be loaded.
     #[error(transparent)]
     Plugins(#[from] PluginsError),
     /// The settings name another lookup, which the next start would use.
     #[error(
-        "lookup.type is {written:?} in the settings: write {asked:?} there first, so that the next start finds the same \
-         members"
+        "lookup.type is {written:?} in the settings; set it to {asked:?} first, so that a restart \
+         finds the same members"
     )]
     NotWritten {
-        /// what the operator asks for
+        /// The requested lookup.
         asked: String,
-        /// what the settings say
+        /// The lookup in the settings.
         written: String,
     },
-    /// A member of a cluster has data in common with others.
-    #[error("a member of a cluster cannot become standalone while it runs")]
+    /// A cluster member shares data with others and cannot become standalone.
+    #[error("a running cluster member cannot become standalone")]
     Standalone,
-    /// There is no such lookup, or it does not take its settings.
+    /// The lookup does not exist or rejects its settings.
     #[error(transparent)]
     Lookup(#[from] LookupError),
-    /// The new source does not answer.
-    #[error("lookup {kind}: {reason}; the members stay those that {running} found")]
+    /// The new source failed.
+    #[error("lookup {kind}: {reason}; keeping the members found by {running}")]
     NoAnswer {
-        /// what the operator asks for
+        /// The requested lookup.
         kind: String,
-        /// what the source says
+        /// The source's error.
         reason: String,
-        /// the lookup that stays
+        /// The lookup that stays in use.
         running: String,
     },
-    /// The new source names no member at all.
-    #[error("lookup {kind} names no member")]
+    /// The new source returned no members.
+    #[error("lookup {kind} returned no members")]
     Nobody {
-        /// what the operator asks for
+        /// The requested lookup.
         kind: String,
     },
-    /// This node has no port and no key for other members.
+    /// This node has no member port and no cluster secret.
     #[error(
-        "lookup {kind} names other members, but this node was started alone; set cluster.secret and restart it"
+        "lookup {kind} returned other members, but this node was started standalone; set \
+         cluster.secret and restart it"
     )]
     Alone {
-        /// the lookup
+        /// The lookup.
         kind: String,
     },
-    /// It takes too long.
-    #[error("the lookup did not answer within {after:?}")]
+    /// The switch timed out.
+    #[error("the lookup timed out after {after:?}")]
     TimedOut {
-        /// how long was waited
+        /// The timeout.
         after: Duration,
     },
-    /// Others wait already.
-    #[error("the lookup is being switched already")]
+    /// Another switch is already queued.
+    #[error("a lookup switch is already in progress")]
     Busy,
-    /// The node is going down.
+    /// The node is shutting down.
     #[error("the node is stopping")]
     Stopping,
 }
 
-/// Talks to the task that looks members up. Cheap to clone.
+/// Handle to the lookup task. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct LookupHandle {
     commands: mpsc::Sender<Command>,
@@ -94,12 +96,12 @@ pub struct LookupHandle {
 }
 
 impl LookupHandle {
-    /// Makes the lookup `kind` the source of the members, as the settings file tells it now. Answers when its first
+    /// Switches to the lookup `kind`, as currently configured in the settings file. Returns once its first
     /// list is in use.
     ///
     /// # Errors
-    /// [`SwitchError`]; the former lookup goes on then, except after [`SwitchError::TimedOut`] of a command that
-    /// still waited for its turn, which nobody can tell.
+    /// Returns a [`SwitchError`], and the previous lookup stays in use. After [`SwitchError::TimedOut`] of a
+    /// command that was still queued, the outcome is unknown.
     pub async fn switch(&self, kind: &str) -> Result<(), SwitchError> {
         let (reply, answer) = oneshot::channel();
         let command = Command { kind: kind.to_owned(), reply };
@@ -113,13 +115,13 @@ impl LookupHandle {
         }
     }
 
-    /// How the lookup is doing.
+    /// Returns the status of the lookup.
     pub fn progress(&self) -> &LookupProgress {
         &self.progress
     }
 }
 
-/// What an operator asks for.
+/// A request to switch the lookup.
 #[derive(Debug)]
 pub(super) struct Command {
     kind: String,
@@ -132,17 +134,17 @@ impl Command {
     }
 
     pub(super) fn answer(self, answer: Result<(), SwitchError>) {
-        // Whoever asked may have gone.
+        // The caller may have gone.
         let _ = self.reply.send(answer);
     }
 }
 
-/// What operators ask for, in turn.
+/// The queue of switch commands.
 #[derive(Debug)]
 pub(super) struct Commands(mpsc::Receiver<Command>);
 
 impl Commands {
-    /// The next one of which somebody still awaits the answer.
+    /// Returns the next command whose caller is still waiting.
     pub(super) async fn next(&mut self) -> Command {
         loop {
             match self.0.recv().await {

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 type Answers = Arc<Mutex<VecDeque<Result<LookupAnswer, String>>>>;
 
-/// Answers as told, and notes the cookies it got.
+/// Returns scripted responses and records the cookies it receives.
 #[derive(Clone, Default)]
 struct Script {
     answers: Answers,
@@ -27,7 +27,7 @@ fn list(addresses: &[&str], next: u64) -> Result<LookupAnswer, String> {
     Ok(LookupAnswer::Changed { members, cookie, next: Millis(next), lacks_ipv6: false })
 }
 
-/// The same from a name server that tells only IPv4 addresses.
+/// Returns a list from a name server that answers only for IPv4.
 fn half(addresses: &[&str]) -> Result<LookupAnswer, String> {
     list(addresses, 50).map(|answer| match answer {
         LookupAnswer::Changed { members, cookie, next, .. } => {
@@ -37,7 +37,7 @@ fn half(addresses: &[&str]) -> Result<LookupAnswer, String> {
     })
 }
 
-/// Has sources by name, and notes whether they were used.
+/// Provides sources by name and records whether they were used.
 #[derive(Clone, Default)]
 struct Shelf {
     sources: Arc<Mutex<VecDeque<(String, Script)>>>,
@@ -86,7 +86,7 @@ impl Setup {
         Self { script: script(answers), shelf: Shelf::default(), clustered: true, members, folder }
     }
 
-    /// Puts a source on the shelf.
+    /// Queues a source in the factory.
     fn offer(&self, name: &str, answers: impl IntoIterator<Item = Result<LookupAnswer, String>>) {
         self.shelf.sources.lock().unwrap().push_back((name.into(), script(answers)));
     }
@@ -135,7 +135,7 @@ async fn a_start_without_the_source_uses_the_last_list() {
 async fn a_start_without_source_and_list_fails_and_says_why() {
     let setup = Setup::new([]);
     let error = setup.lookup().first().await.unwrap_err().to_string();
-    assert!(error.starts_with("lookup file: no more; and there is no list of an earlier run at "), "{error}");
+    assert!(error.starts_with("lookup file: no more; no cached member list at "), "{error}");
     assert_eq!(setup.script.cookies.lock().unwrap().len(), 5);
 }
 
@@ -190,7 +190,7 @@ async fn a_first_start_believes_half_a_list_when_no_better_one_comes() {
     assert_eq!(setup.addresses(), ["n1", "127.0.0.2"]);
     assert!(
         setup.script.answers.lock().unwrap().is_empty(),
-        "it asked as often as it asks a source that fails"
+        "a partial list is retried like a failure"
     );
     let better = Setup::new([half(&["127.0.0.2"]), list(&["127.0.0.2", "fd00::1"], 50)]);
     better.lookup().first().await.unwrap();
@@ -251,10 +251,10 @@ async fn the_running_source_stays_when_the_new_one_is_of_no_use() {
     assert_eq!(
         refusals,
         [
-            "lookup dns: away; the members stay those that file found",
-            "lookup dns names no member",
-            "lookup dns names no member",
-            "lookup dns names other members, but this node was started alone; set cluster.secret and restart it",
+            "lookup dns: away; keeping the members found by file",
+            "lookup dns returned no members",
+            "lookup dns returned no members",
+            "lookup dns returned other members, but this node was started standalone; set cluster.secret and restart it",
             "this node was not started from a settings file",
         ]
     );

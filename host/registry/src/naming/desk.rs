@@ -1,5 +1,7 @@
-//! Where the naming state is worked on. Who has a step to do and finds the state free does it there and then, which spares two
-//! tasks that wake each other; otherwise the step waits for the loop, which does many in one turn.
+//! Serialises access to the naming state.
+//!
+//! A caller that finds the state free runs its step inline, which saves two task wakeups. Otherwise the step
+//! is queued for the loop, which runs steps in batches.
 
 use super::Executors;
 use muster_base::clock::Clock;
@@ -11,42 +13,40 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{Notify, mpsc};
 
-/// Steps that may wait for the loop. Past it callers wait, up to their deadline.
+/// Maximum number of queued steps. Further callers wait until their deadline.
 pub(super) const QUEUE: usize = 4_096;
-/// Steps of one turn.
+/// Maximum number of steps in one iteration of the loop.
 const BATCH: usize = 256;
 
-/// Something to do with the state.
+/// An operation on the naming state.
 pub(super) trait Work: Send {
-    /// Does it.
     fn run(&mut self, naming: &mut Naming, now: Millis);
 }
 
-/// Work that waits for the loop.
+/// An operation queued for the loop.
 pub(super) trait Step: Work {
-    /// Tells the caller, after the effects were carried out.
+    /// Sends the result to the caller, after the effects were executed.
     fn answer(self: Box<Self>);
 }
 
-/// See the module.
+/// Owns the naming state.
 #[derive(Default)]
 pub(super) struct Desk {
-    /// none before the loop starts and after it has ended
+    /// `None` before the loop starts and after it ends.
     state: Mutex<Option<State>>,
-    /// the loop sleeps for too long
+    /// Wakes the loop when an inline step has created an earlier deadline.
     sooner: Notify,
 }
 
-/// What a turn takes.
 pub(super) struct State {
     pub(super) naming: Naming,
     pub(super) clock: Clock,
     pub(super) executors: Executors,
     pub(super) requests: mpsc::Receiver<Box<dyn Step>>,
     pub(super) committed: mpsc::Receiver<Committed>,
-    /// how long the loop sleeps
+    /// The deadline that the loop is sleeping until.
     pub(super) until: Option<Millis>,
-    /// when the rules were last told the date: once in a millisecond is enough
+    /// When the wall-clock time was last updated; once per millisecond is enough.
     pub(super) dated: Option<Millis>,
 }
 
@@ -58,9 +58,9 @@ impl State {
         }
     }
 
-    /// Does `work`, and everything that is due. What it leads to is carried out before this returns.
+    /// Runs `work` and the due timers, and executes their effects.
     pub(super) fn turn(&mut self, work: impl FnOnce(&mut Naming, Millis)) {
-        // A write that was acknowledged before a request was made is seen by that request.
+        // A request must see every write that was acknowledged before it.
         while let Ok(committed) = self.committed.try_recv() {
             self.apply(committed);
         }
@@ -69,7 +69,7 @@ impl State {
             self.naming.set_date(now, self.clock.date());
         }
         work(&mut self.naming, now);
-        // Also in a node that is never idle.
+        // Run timers even if the node is never idle.
         if self.naming.next_deadline().is_some_and(|due| due <= now) {
             self.naming.tick(now);
         }
@@ -83,12 +83,12 @@ impl Desk {
         Ok(())
     }
 
-    /// A panic in a turn may have left the state half changed: the node ends then.
+    /// A poisoned lock is fatal, because the panic may have left the state inconsistent.
     fn lock(&self) -> Result<MutexGuard<'_, Option<State>>, TaskError> {
-        self.state.lock().map_err(|_| "a step broke off in the naming state".into())
+        self.state.lock().map_err(|_| "a step panicked in the naming state".into())
     }
 
-    /// Does `work`, unless somebody is at it.
+    /// Runs `work` inline, unless the state is locked.
     fn run(&self, work: &mut dyn Work) -> bool {
         let Ok(mut state) = self.state.try_lock() else { return false };
         let Some(state) = &mut *state else { return false };
@@ -101,7 +101,7 @@ impl Desk {
         true
     }
 
-    /// How long the loop may sleep from now on.
+    /// Returns and records the deadline for the loop's next sleep.
     pub(super) fn until(&self) -> Result<Option<Millis>, TaskError> {
         let mut state = self.lock()?;
         let Some(state) = &mut *state else { return Ok(None) };
@@ -109,7 +109,7 @@ impl Desk {
         Ok(state.until)
     }
 
-    /// Waits for steps and committed writes, and does a turn with them. Answers whether more may come.
+    /// Polls for steps and committed writes and runs one iteration. Returns `false` once the queue is closed.
     pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<Result<bool, TaskError>> {
         let mut state = self.lock()?;
         let Some(state) = &mut *state else { return Poll::Ready(Ok(false)) };
@@ -124,7 +124,7 @@ impl Desk {
         Poll::Ready(Ok(true))
     }
 
-    /// Does what is due.
+    /// Runs the due timers.
     pub(super) fn tick(&self) -> Result<(), TaskError> {
         if let Some(state) = &mut *self.lock()? {
             state.turn(|_, _| ());
@@ -132,12 +132,12 @@ impl Desk {
         Ok(())
     }
 
-    /// Waits until the loop sleeps for too long.
+    /// Waits until the loop must wake earlier than it planned.
     pub(super) async fn sooner(&self) {
         self.sooner.notified().await;
     }
 
-    /// Takes no more steps. Answers whether none is waiting.
+    /// Closes the queue, and returns whether it is empty.
     pub(super) fn close(&self) -> Result<bool, TaskError> {
         let mut state = self.lock()?;
         let Some(state) = &mut *state else { return Ok(true) };
@@ -145,14 +145,14 @@ impl Desk {
         Ok(state.requests.is_empty())
     }
 
-    /// Gives everything back, also after a panic: who waits in the queue is told that way.
+    /// Drops the state, also after a panic, which fails all queued steps.
     pub(super) fn end(&self) {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner).take();
         drop(state);
     }
 }
 
-/// Reaches the naming state, for [`NamingHandle::new`](super::NamingHandle::new).
+/// Sends steps to the naming state; see [`NamingHandle::new`](super::NamingHandle::new).
 #[derive(Clone)]
 pub struct Requests {
     pub(super) queue: mpsc::Sender<Box<dyn Step>>,
@@ -166,7 +166,7 @@ impl std::fmt::Debug for Requests {
 }
 
 impl Requests {
-    /// Does `work` here and now, unless somebody else is at the state, or waits for it.
+    /// Runs `work` inline, unless the state is locked or other steps are queued.
     pub(super) fn run(&self, work: &mut dyn Work) -> bool {
         self.queue.capacity() == QUEUE && !self.queue.is_closed() && self.desk.run(work)
     }
@@ -183,7 +183,6 @@ mod tests {
     use muster_core::{ClientId, Instance, ServiceKey};
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
-    /// What a test does with the state.
     struct Does<F>(F);
 
     impl<F: FnMut(&mut Naming, Millis) + Send> Work for Does<F> {
@@ -230,10 +229,10 @@ mod tests {
             naming.register(now, &client, &service, Instance::new("127.0.0.1", 80)).unwrap();
         };
         assert!(requests.run(&mut Does(register)));
-        assert!(!was_free, "somebody was at it");
+        assert!(!was_free, "the state was locked");
         assert_eq!(published.get(&service).unwrap().snapshot.instances.len(), 1);
 
-        // What was committed before is seen, also where the loop did not run since.
+        // An inline step sees earlier commits even if the loop has not run since.
         let stored = ServiceKey::new("public", "G", "stored");
         let row = Some(Row::Service(ServiceMetadata::default()));
         let changes = vec![Change { key: RowKey::Service(stored.clone()), row }];
@@ -262,6 +261,6 @@ mod tests {
         assert!(requests.queue.try_send(Box::new(Does(|_: &mut Naming, _: Millis| ()))).is_ok());
         let ended = async { tokio::join!(requests.queue.closed(), tasks.failed()) };
         tokio::time::timeout(std::time::Duration::from_secs(5), ended).await.unwrap();
-        assert!(tasks.take_failure().unwrap().to_string().contains("broke off"));
+        assert!(tasks.take_failure().unwrap().to_string().contains("a step panicked"));
     }
 }

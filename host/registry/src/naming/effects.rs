@@ -1,4 +1,4 @@
-//! Effect → the executor it belongs to. Nothing here waits: a full queue has its own policy.
+//! Dispatches effects to their executors. Nothing here waits; each queue has its own overflow policy.
 
 use super::Published;
 use crate::agreed::Agreed;
@@ -14,52 +14,53 @@ use muster_core::{Millis, ServiceKey};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Sends the newest state of services to subscribers.
+/// Sends the latest state of services to subscribers.
 pub trait Pusher: Send + Sync {
-    /// Takes over a push without waiting, of what changed at `since`; a newer one for the same subscriber and service replaces it.
+    /// Queues a push of the changes made from `since`, without waiting. It replaces a queued push for the
+    /// same subscriber and service.
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>);
 
-    /// A service got its first instance, or lost its last one.
+    /// Called when a service gets its first instance or loses its last.
     fn existence(&self, _service: &ServiceKey, _exists: bool) {}
 }
 
-/// A target, and the members that are to look at it.
+/// A request for second opinions on a target.
 #[derive(Debug)]
 pub struct Ask {
-    /// the check
+    /// The probe.
     pub job: Box<ProbeJob>,
-    /// who
+    /// The members to ask.
     pub members: Vec<NodeId>,
 }
 
-/// A durable write that the rules ask for.
+/// A durable write that the naming state requests.
 #[derive(Debug)]
 pub struct Proposal {
-    /// what
+    /// The write.
     pub command: Command,
-    /// whose health turns by it
+    /// The health transitions that it causes.
     pub turned: Vec<Altered>,
 }
 
-/// Who carries effects out.
+/// The destinations of effects.
 pub struct Executors {
-    /// what readers see
+    /// The snapshots that readers see.
     pub published: Arc<Published>,
-    /// the switches in force
+    /// The effective switches.
     pub switches: Arc<ArcSwap<Switches>>,
-    /// what all members want of plugins
+    /// The cluster's desired state of plugins.
     pub agreed: Agreed,
-    /// what plugins may have and reach; none in a node without plugins
+    /// Grants of plugins; `None` on a node without plugins.
     pub grants: Option<Grants>,
-    /// Pushes. Each is offered every push and takes the subscribers that are its own.
+    /// Each pusher is offered every push and takes the subscribers of its protocol.
     pub pushers: Vec<Arc<dyn Pusher>>,
-    /// Checks. The queue has room for every check that may run at once, so it is never full.
+    /// Probes. The queue holds the maximum number of concurrent probes, so it is never full.
     pub probes: mpsc::Sender<Box<ProbeJob>>,
-    /// The connections to other members; none in a node that is alone.
+    /// Connections to other members; `None` on a standalone node.
     pub links: Option<Links>,
-    /// Second opinions that the rules want. When full they are dropped: the rules ask again.
+    /// Requests for second opinions. Dropped when the queue is full; the naming state retries.
     pub asks: mpsc::Sender<Ask>,
-    /// Durable writes that the rules ask for. When full they are dropped: the rules ask again.
+    /// Durable writes. Dropped when the queue is full; the naming state retries.
     pub proposals: mpsc::Sender<Proposal>,
 }
 
@@ -70,7 +71,7 @@ impl std::fmt::Debug for Executors {
 }
 
 impl Executors {
-    /// Carries out one step's effects, in order.
+    /// Executes effects in order.
     pub(super) fn carry_out(&self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
@@ -102,17 +103,17 @@ impl Executors {
                 Effect::Loaded => self.links.iter().for_each(Links::loaded),
                 Effect::Probe(job) => {
                     if self.probes.try_send(job).is_err() {
-                        tracing::error!("the queue of checks is full or closed: a check was not started");
+                        tracing::error!("probe not started: the queue is full or closed");
                     }
                 }
                 Effect::Ask { job, members } => {
                     if self.asks.try_send(Ask { job, members }).is_err() {
-                        tracing::warn!("too many second opinions are waited for: one is put off");
+                        tracing::warn!("too many pending second opinions; postponing one");
                     }
                 }
                 Effect::Propose { command, turned } => {
                     if self.proposals.try_send(Proposal { command, turned }).is_err() {
-                        tracing::warn!("too many durable writes are waiting: one is put off");
+                        tracing::warn!("too many pending durable writes; postponing one");
                     }
                 }
             }

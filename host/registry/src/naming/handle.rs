@@ -1,4 +1,4 @@
-//! How front ends and executors reach the naming state.
+//! The handle through which front ends and executors use the naming state.
 
 use super::desk::{Step, Work};
 use super::edit_locks::EditLocks;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long a caller waits for the loop before it is told that the node is overloaded.
+/// Maximum wait for a slot in the queue before the node reports overload.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// Bucket bounds for the lateness of health checks, in milliseconds.
 const LATENESS_BOUNDS: [u64; 9] = [1, 5, 10, 20, 50, 100, 200, 500, 1_000];
@@ -49,42 +49,42 @@ impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> Work for Waiting<F, T>
 impl<F: FnOnce(&mut Naming, Millis) -> T + Send, T: Send> Step for Waiting<F, T> {
     fn answer(self: Box<Self>) {
         if let Some(result) = self.call.result {
-            // A caller that has gone away meanwhile needs no answer.
+            // The caller may have gone.
             let _ = self.reply.send(result);
         }
     }
 }
 
-/// The loop did not answer.
+/// The naming executor did not run a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NamingError {
-    /// it has more to do than it gets done
+    /// Its queue is full.
     #[error("the node is overloaded, try again later")]
     Overloaded,
-    /// the node is going down
+    /// The node is shutting down.
     #[error("the node is shutting down")]
     Stopped,
 }
 
-/// Why a write did not happen.
+/// Why a write failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// the rules refuse it
+    /// The registration was rejected.
     #[error(transparent)]
     Register(#[from] RegisterError),
-    /// the service cannot be removed
+    /// The service cannot be removed.
     #[error(transparent)]
     Delete(#[from] DeleteServiceError),
-    /// a switch value does not fit
+    /// A switch value is invalid.
     #[error(transparent)]
     Switch(#[from] SwitchError),
-    /// there is such a service
+    /// The service already exists.
     #[error("specified service {0} already exists!")]
     Exists(String),
-    /// it could not be made durable
+    /// The write was not committed.
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    /// the loop did not answer
+    /// The naming executor did not run the step.
     #[error(transparent)]
     Naming(#[from] NamingError),
 }
@@ -95,7 +95,7 @@ impl From<QuotaExceeded> for WriteError {
     }
 }
 
-/// Reaches the naming state. Cheap to clone.
+/// Handle to the naming state. Cheap to clone.
 #[derive(Clone)]
 pub struct NamingHandle {
     requests: Requests,
@@ -113,7 +113,7 @@ impl std::fmt::Debug for NamingHandle {
 }
 
 impl NamingHandle {
-    /// Over the queue of the loop, the store, and what the loop publishes.
+    /// Creates a handle.
     pub fn new(
         requests: Requests,
         store: Store,
@@ -129,20 +129,20 @@ impl NamingHandle {
         &self.check_lateness
     }
 
-    /// What readers see.
+    /// Returns the published snapshots.
     pub fn published(&self) -> &Arc<Published> {
         &self.published
     }
 
-    /// The switches in force.
+    /// Returns the effective switches.
     pub fn switches(&self) -> arc_swap::Guard<Arc<Switches>> {
         self.switches.load()
     }
 
-    /// Runs `work` with the state and answers what it answers, after its effects were carried out.
+    /// Runs `work` on the state, and returns its result after its effects were executed.
     ///
     /// # Errors
-    /// [`NamingError`]; `work` did not run then.
+    /// After a [`NamingError`], `work` has not run.
     pub async fn step<T, F>(&self, work: F) -> Result<T, NamingError>
     where
         T: Send + 'static,
@@ -162,7 +162,7 @@ impl NamingHandle {
         answer.await.map_err(|_| NamingError::Stopped)
     }
 
-    /// The same here and now; none where that would be to wait: `work` did not run then.
+    /// Runs `work` inline, or returns `None` without running it if it would have to wait.
     fn at_once<T, F>(&self, work: F) -> Option<T>
     where
         T: Send,
@@ -178,17 +178,17 @@ impl NamingHandle {
         room.map_err(|_| NamingError::Overloaded)?.map_err(|_| NamingError::Stopped)
     }
 
-    /// Writes durably; when it answers, this node's readers see the write.
+    /// Commits a write and waits until this node's readers see it.
     async fn propose<O: CommandOutcome>(&self, command: Command) -> Result<O, WriteError> {
         let reply = self.store.execute(command).await?;
         self.step(|_, _| ()).await?;
         Ok(reply)
     }
 
-    /// When this answers, this node's readers see every durable write that was acknowledged before, on any node.
+    /// Waits until this node's readers see every durable write acknowledged so far by any member.
     ///
     /// # Errors
-    /// [`WriteError`] when no majority of the members can be reached.
+    /// Fails without a quorum.
     pub async fn read_barrier(&self) -> Result<(), WriteError> {
         self.store.read_barrier().await?;
         Ok(self.step(|_, _| ()).await?)
@@ -217,10 +217,7 @@ impl NamingHandle {
         self.propose(Command::RegisterInstance { service, instance: prepared }).await
     }
 
-    /// Registers an ephemeral instance where nothing has to be waited for.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Registers an ephemeral instance inline, or returns `None` if that would have to wait.
     pub fn register_at_once(
         &self,
         address: &str,
@@ -234,10 +231,7 @@ impl NamingHandle {
         Some(registered.map_err(WriteError::from))
     }
 
-    /// Removes an instance; nothing happens when there is none.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Removes an instance, if it exists.
     pub async fn deregister(
         &self,
         service: ServiceKey,
@@ -265,10 +259,7 @@ impl NamingHandle {
         Ok(self.step(move |naming, now| naming.beat_from(now, address.as_deref(), &service, beat)).await??)
     }
 
-    /// Takes in a beat where nothing has to be waited for.
-    ///
-    /// # Errors
-    /// As [`Self::beat`].
+    /// Handles a heartbeat inline, or returns `None` if that would have to wait.
     pub fn beat_at_once(
         &self,
         address: Option<&str>,
@@ -288,20 +279,17 @@ impl NamingHandle {
         self.step(move |naming, now| naming.subscribe_from(now, Some(&address), subscription)).await.map(drop)
     }
 
-    /// The same where nothing has to be waited for; answers whether it was done.
+    /// Adds a subscription inline, or returns `false` if that would have to wait.
     pub fn subscribe_at_once(&self, address: &str, subscription: Subscription) -> bool {
         self.at_once(|naming, now| naming.subscribe_from(now, Some(address), subscription)).is_some()
     }
 
-    /// Whether there is such a service.
+    /// Returns whether the service exists.
     pub fn service_exists(&self, service: &ServiceKey) -> bool {
         self.published.get(service).is_some()
     }
 
     /// Creates a service without instances.
-    ///
-    /// # Errors
-    /// [`WriteError::Exists`] and others.
     pub async fn create_service(
         &self,
         service: ServiceKey,
@@ -319,10 +307,7 @@ impl NamingHandle {
         }
     }
 
-    /// Replaces threshold, metadata and selector of a service.
-    ///
-    /// # Errors
-    /// [`DeleteServiceError::NotFound`] for an unknown service, and others.
+    /// Replaces the threshold, metadata and selector of an existing service.
     pub async fn update_service(
         &self,
         service: ServiceKey,
@@ -337,9 +322,6 @@ impl NamingHandle {
     }
 
     /// Removes a service without instances.
-    ///
-    /// # Errors
-    /// [`WriteError::Delete`] and others.
     pub async fn delete_service(&self, service: ServiceKey) -> Result<(), WriteError> {
         let key = service.clone();
         self.step(move |naming, _| naming.delete_service(&key)).await??;
@@ -350,10 +332,7 @@ impl NamingHandle {
         }
     }
 
-    /// Whether a persistent instance at `host` may come into this cluster, as far as health checks go.
-    ///
-    /// # Errors
-    /// [`WriteError::Register`] when this node may not dial it, and others.
+    /// Checks that a persistent instance at `host` is an allowed check target in this service cluster.
     pub async fn admit_target(
         &self,
         service: ServiceKey,
@@ -364,11 +343,10 @@ impl NamingHandle {
         Ok(judged.map_err(RegisterError::from)?)
     }
 
-    /// Replaces the settings of one cluster of an existing service.
+    /// Replaces the settings of a service cluster.
     ///
     /// # Errors
-    /// [`DeleteServiceError::NotFound`] for an unknown service, [`WriteError::Register`] when checks would begin that
-    /// this node may not make, and others.
+    /// Fails for an unknown service, and if the change would start probing a denied target.
     pub async fn update_cluster(
         &self,
         service: ServiceKey,
@@ -388,10 +366,7 @@ impl NamingHandle {
         self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await
     }
 
-    /// Replaces an operator's overlay.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Replaces an instance's overlay.
     pub async fn set_overlay(
         &self,
         service: ServiceKey,
@@ -401,10 +376,7 @@ impl NamingHandle {
         self.propose(Command::SetOverlay { service, metadata_id, overlay: Some(overlay) }).await
     }
 
-    /// Changes what is given of an operator's overlay.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Updates the given fields of an instance's overlay.
     pub async fn patch_overlay(
         &self,
         service: ServiceKey,
@@ -435,11 +407,7 @@ impl NamingHandle {
         self.propose(Command::BatchMetadata { service, metadata_ids, edit }).await
     }
 
-    /// Sets the health of a persistent instance by hand. Whether that is allowed is the caller's to ask
-    /// ([`Naming::health_is_manual`]).
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Sets the health of a persistent instance manually. The caller must check [`Naming::health_is_manual`].
     pub async fn set_health(
         &self,
         service: ServiceKey,
@@ -451,10 +419,7 @@ impl NamingHandle {
         self.propose(Command::SetHealth { flips }).await
     }
 
-    /// Sets a switch, on this node alone when `here_only` (N181). An unknown entry changes nothing (N180).
-    ///
-    /// # Errors
-    /// [`WriteError::Switch`] when the value does not fit, and others.
+    /// Sets a switch, on this node only if `is_local` (N181). An unknown entry changes nothing (N180).
     pub async fn set_switch(&self, entry: String, value: String, here_only: bool) -> Result<(), WriteError> {
         let mut switches = Switches::clone(&self.switches());
         if !switches.set(&entry, &value)? {
@@ -466,18 +431,12 @@ impl NamingHandle {
         self.propose(Command::SetSwitch { entry, value }).await
     }
 
-    /// Hands in how a check ended.
-    ///
-    /// # Errors
-    /// [`NamingError`].
+    /// Reports the result of a probe.
     pub async fn probed(&self, id: TargetId, report: Report) -> Result<(), NamingError> {
         self.step(move |naming, now| naming.probed(now, id, report)).await
     }
 
-    /// Carries out a durable write that the rules asked for.
-    ///
-    /// # Errors
-    /// [`ProposeError`]; the rules ask again.
+    /// Commits a write without waiting for readers to see it.
     pub(crate) async fn carry_out<O: CommandOutcome>(&self, command: Command) -> Result<O, ProposeError> {
         self.store.execute(command).await
     }

@@ -1,7 +1,7 @@
-//! The naming state, how everything else reaches it, and the loop that does what is due.
+//! Runs the naming state: the loop, its handle and its effect executors.
 //!
-//! Requests and committed writes come in, effects go out to executors that never ask back. What readers see
-//! is published before the caller is answered.
+//! Requests and committed writes go in, and effects come out. Snapshots are published before the caller gets
+//! its response.
 
 mod desk;
 mod edit_locks;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// The receiving ends of the loop, made before the store is opened.
+/// The loop's receivers, created before the store is opened.
 pub struct Inbox {
     requests: mpsc::Receiver<Box<dyn Step>>,
     committed: mpsc::Receiver<Committed>,
@@ -40,19 +40,19 @@ impl std::fmt::Debug for Inbox {
     }
 }
 
-/// The queues of the loop: for requests, for committed writes, and the loop's own end of both.
+/// Creates the senders for requests and for committed writes, and the loop's receivers.
 pub fn queues() -> (Requests, mpsc::Sender<Committed>, Inbox) {
     let (queue, requests) = mpsc::channel(QUEUE);
-    // A full queue makes the store wait: a write is acknowledged only after the loop could see it.
+    // A full queue blocks the store, so a write is acknowledged only once the loop can see it.
     let (commit, committed) = mpsc::channel(QUEUE);
     let desk = Arc::new(Desk::default());
     (Requests { queue, desk: Arc::clone(&desk) }, commit, Inbox { requests, committed, desk })
 }
 
-/// Starts the loop with the rows of the store in place. It ends when told to stop and nothing is waiting.
+/// Loads the stored rows and starts the loop, which ends once it is stopped and its queue is empty.
 ///
 /// # Errors
-/// [`OpenError`]: a row cannot be read.
+/// Returns an [`OpenError`] if a row cannot be read.
 pub async fn start(
     tasks: &Tasks,
     clock: Clock,
@@ -62,11 +62,12 @@ pub async fn start(
     executors: Executors,
 ) -> Result<(), OpenError> {
     while let Some(portion) = rows.next().await? {
-        // First checks count from here: a million rows take seconds, and what is due by then is done before the node is ready.
+        // Read the clock for each batch: a million rows take seconds, and first probes are scheduled from
+        // here.
         let now = clock.now();
         portion.into_iter().for_each(|change| naming.committed(now, change));
     }
-    // housekeeping has no time of its own before the first one
+    // The first tick schedules housekeeping.
     naming.tick(clock.now());
     let Inbox { requests, committed, desk } = inbox;
     let mut state =

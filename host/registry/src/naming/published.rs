@@ -1,4 +1,5 @@
-//! What readers see: one immutable snapshot per service, replaced whole, read without a lock on the loop.
+//! The snapshots that readers see: one per service, replaced atomically and read without locking the naming
+//! state.
 
 use super::sorted_keys::SortedKeys;
 use crate::encoded::Encoded;
@@ -26,29 +27,29 @@ pub(crate) struct NamespaceIndex {
     pub(crate) with_instances: SortedKeys,
 }
 
-/// A snapshot, with what was derived from it so far. Derived once, used by every reader.
+/// A snapshot with its cached encodings.
 #[derive(Debug)]
 pub struct PublishedService {
-    /// the service
+    /// The service.
     pub snapshot: Arc<ServiceSnapshot>,
-    /// its lists as clients read them
+    /// Its encoded lists.
     pub lists: Encoded,
 }
 
 impl PublishedService {
-    /// Nothing derived yet.
+    /// Wraps a snapshot with an empty cache.
     pub fn new(snapshot: Arc<ServiceSnapshot>) -> Self {
         Self { snapshot, lists: Encoded::default() }
     }
 }
 
 impl Published {
-    /// The service as it is now; none when nobody knows it.
+    /// Returns the current snapshot of a service.
     pub fn get(&self, key: &ServiceKey) -> Option<Arc<PublishedService>> {
         self.services.get(key).map(|entry| entry.value().clone())
     }
 
-    /// All services, in no particular order.
+    /// Returns all services, unordered.
     pub fn all(&self) -> Vec<Arc<PublishedService>> {
         self.services.iter().map(|entry| entry.value().clone()).collect()
     }
@@ -63,22 +64,22 @@ impl Published {
         self.lock_index().keys().cloned().collect()
     }
 
-    /// Grows with every change, so that who looks from time to time knows whether there is something to see.
+    /// Returns a counter that increases with every change, for polling.
     pub fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }
 
-    /// How many services there are.
+    /// Returns the number of services.
     pub fn len(&self) -> usize {
         self.services.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no services.
     pub fn is_empty(&self) -> bool {
         self.services.is_empty()
     }
 
-    /// Answers whether the service had instances before.
+    /// Returns whether the service had instances before.
     pub(crate) fn publish(&self, snapshot: Arc<ServiceSnapshot>) -> bool {
         let (key, has_instances) = (snapshot.key.clone(), !snapshot.instances.is_empty());
         let former = self.services.insert(key.clone(), Arc::new(PublishedService::new(snapshot)));
@@ -90,7 +91,7 @@ impl Published {
         had_instances == Some(true)
     }
 
-    /// Answers whether the service had instances before.
+    /// Returns whether the service had instances before.
     pub(super) fn remove(&self, key: &ServiceKey) -> bool {
         self.update_index(key, false, false);
         let former = self.services.remove(key);

@@ -1,4 +1,4 @@
-//! What the hub of the members tells the naming state.
+//! Connects the cluster's replication events to the naming state.
 
 use super::{NamingError, NamingHandle};
 use muster_cluster::{Rules, Telling, Untold};

@@ -1,6 +1,7 @@
-//! The file: a line that says what it is, then a line of JSON for each change of a list. The last line of a service
-//! counts. Lines are appended; when half of the file is outdated it is written anew and put in its place as a whole.
-//! A line that was cut off by the end of the process, or damaged, costs that list alone.
+//! The file of last-known instances: a header, then one JSON line per change of a list.
+//!
+//! The last line of a service wins. The file is append-only and is compacted atomically once half of it is
+//! outdated. A truncated or damaged line loses only that list.
 
 use crate::naming::PublishedService;
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
@@ -13,37 +14,31 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The first line.
 const HEAD: &str = r#"{"muster":"instances last seen","version":1}"#;
-/// Bytes of lists that are kept; lists beyond are left out.
+/// Maximum size of the current lists. Further lists are not stored.
 const MOST: u64 = 128 << 20;
-/// A file that is longer than any that is written here is not read.
+/// A larger file was not written by this program, and is not read.
 const LONGEST: u64 = 3 * MOST;
-/// A file up to this size is not written anew, however much of it is outdated.
+/// A smaller file is never compacted.
 const SMALL: u64 = 1 << 20;
 
 /// Why the file was not read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
-    /// it cannot be opened or read
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// it does not begin as such a file does
-    #[error("it is no file of lists, or one of another version of this program")]
+    #[error("unknown file format or version")]
     Foreign,
-    /// it is longer than any that is written
-    #[error("it has {0} bytes, which is more than is ever written")]
+    #[error("the file is too large ({0} bytes)")]
     TooLong(u64),
 }
 
-/// What was in the file.
 #[derive(Debug)]
 pub(super) struct Read {
-    /// every service that had instances
     pub lists: Vec<(ServiceKey, Vec<Instance>)>,
-    /// when something was last written
+    /// Modification time of the file.
     pub written: Millis,
-    /// lines that could not be read
+    /// Number of unreadable lines.
     pub damaged: usize,
 }
 
@@ -59,7 +54,7 @@ struct Line {
     instances: Vec<Instance>,
 }
 
-/// Reads the file; none when there is none.
+/// Reads the file, if it exists.
 pub(super) fn read(path: &Path) -> Result<Option<Read>, ReadError> {
     let file = match File::open(path) {
         Ok(file) => file,
@@ -87,23 +82,23 @@ pub(super) fn read(path: &Path) -> Result<Option<Read>, ReadError> {
     Ok(Some(Read { lists: lists.into_iter().collect(), written, damaged }))
 }
 
-/// What is in the file of a service.
+/// A service's latest line in the file.
 #[derive(Clone, Copy, Debug)]
 struct Kept {
     revision: u64,
     bytes: u64,
-    /// the last round in which it was there
+    /// The last write round in which the service existed.
     round: u64,
 }
 
-/// The file, as it is written.
+/// Writer of the file.
 #[derive(Debug)]
 pub(super) struct ListFile {
     path: PathBuf,
-    /// none: it has to be written anew
+    /// `None` if the file must be rewritten.
     file: Option<File>,
     kept: HashMap<ServiceKey, Kept>,
-    /// bytes of the file, and of the lines in it that count
+    /// Size of the file, including outdated lines.
     bytes: u64,
     current: u64,
     round: u64,
@@ -111,7 +106,7 @@ pub(super) struct ListFile {
 }
 
 impl ListFile {
-    /// Nothing is opened yet; the first write makes the file anew.
+    /// Creates a writer whose first write replaces the file.
     pub(super) fn new(path: PathBuf) -> Self {
         Self { path, file: None, kept: HashMap::new(), bytes: 0, current: 0, round: 0, full: false }
     }
@@ -120,7 +115,7 @@ impl ListFile {
         &self.path
     }
 
-    /// Writes what is not yet in the file. After an error the next write makes the file anew.
+    /// Writes the changed lists. After an error, the next write replaces the file.
     pub(super) fn write(&mut self, all: &[Arc<PublishedService>]) -> io::Result<()> {
         let written = match self.file.take() {
             Some(file) if self.bytes <= SMALL.max(2 * self.current) => self.append(file, all),
@@ -130,7 +125,7 @@ impl ListFile {
         Ok(())
     }
 
-    /// Says that the node still runs.
+    /// Updates the modification time, to show that the node is still running.
     pub(super) fn sign(&self, now: Millis) -> io::Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
         file.set_modified(UNIX_EPOCH + Duration::from_millis(now.0))
@@ -157,7 +152,7 @@ impl ListFile {
         Ok(file)
     }
 
-    /// Writes the lists that changed since the last round, and an empty one for each that has gone.
+    /// Writes the lists that changed since the last round, and an empty one for each removed service.
     fn lines(&mut self, out: &mut impl Write, all: &[Arc<PublishedService>]) -> io::Result<()> {
         self.round += 1;
         let round = self.round;
@@ -194,14 +189,14 @@ impl ListFile {
         Ok(())
     }
 
-    /// A list that does not fit is not kept; what the file has of it is outdated and goes in the same round.
+    /// Skips a list that does not fit, and has its outdated line removed in this round.
     fn too_much(&mut self, service: &ServiceKey) {
         if let Some(kept) = self.kept.get_mut(service) {
             kept.round = 0;
         }
         if !self.full {
             self.full = true;
-            tracing::warn!(most = MOST, %service, "more lists than are remembered: a restart would leave a gap in some");
+            tracing::warn!(most = MOST, %service, "last-known instances exceed the size limit; some lists will be empty after a restart");
         }
     }
 }

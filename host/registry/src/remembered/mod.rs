@@ -1,9 +1,9 @@
-//! The ephemeral lists as this node last knew them, kept in the data directory, so that a restart leaves no gap
-//! (what is made of them: `muster_core::naming`, `remembered`).
+//! Stores the ephemeral instances in the data directory, so that a restarted node can serve them until their
+//! providers return.
 //!
-//! One task looks at what is published, at most once a second, and writes down the lists that changed. The naming
-//! loop has no part in it. At the end it writes once more, before connections are cut off and take their
-//! instances with them. What cannot be read or written is a warning: a node without it starts as one that is new.
+//! One task polls the published snapshots at most once a second and writes the changed lists. It writes once
+//! more at shutdown, before connections are closed. I/O errors are only logged: without the file, the node
+//! starts empty.
 
 mod file;
 #[cfg(test)]
@@ -20,22 +20,22 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// How often changed lists are written at most: what a `kill -9` can lose.
+/// Minimum interval between writes, and so what a `kill -9` can lose.
 const EVERY: Duration = Duration::from_secs(1);
-/// Writing gets at most this part of the time, however slow the disk is or however much changes.
+/// The pause is at least this many times the duration of the last write.
 const SHARE: u32 = 10;
-/// Lists of a node that has been down for longer are not shown: addresses may have new owners.
+/// Older lists are not served, because their addresses may have been reassigned.
 const OLDEST: Millis = Millis::from_secs(3_600);
-/// How often the file says that the node still runs, when nothing changes.
+/// How often the file is touched when nothing changes.
 const SIGN: Duration = Duration::from_secs(60);
 
-/// What was known when the node last ran; nothing when that is unknown or too long ago.
+/// Loads the last-known instances, unless the file is missing, unreadable or too old.
 pub async fn load(path: PathBuf, now: Millis) -> Vec<(ServiceKey, Vec<Instance>)> {
     let read = tokio::task::spawn_blocking(move || (file::read(&path), path)).await;
     match read {
         Ok((read, path)) => judge(read, &path, now),
         Err(error) => {
-            tracing::warn!(%error, "the lists last known were not read");
+            tracing::warn!(%error, "failed to load last-known instances");
             Vec::new()
         }
     }
@@ -51,27 +51,27 @@ fn judge(
         Ok(Some(read)) => read,
         Ok(None) => return Vec::new(),
         Err(error) => {
-            tracing::warn!(%file, %error, "the lists last known cannot be read: the node starts without them");
+            tracing::warn!(%file, %error, "cannot read last-known instances; starting without them");
             return Vec::new();
         }
     };
     let age = now.since(read.written);
     if age > OLDEST {
-        tracing::info!(%file, age_ms = age.0, "the lists last known are too old to be shown");
+        tracing::info!(%file, age_ms = age.0, "ignoring last-known instances that are too old");
         return Vec::new();
     }
     if read.damaged > 0 {
-        tracing::warn!(%file, lines = read.damaged, "a part of the lists last known is damaged and left out");
+        tracing::warn!(%file, lines = read.damaged, "skipping damaged lines of the last-known instances");
     }
     tracing::info!(
         services = read.lists.len(),
         age_ms = age.0,
-        "the lists last known are shown until providers are back"
+        "serving last-known instances until their providers register again"
     );
     read.lists
 }
 
-/// Keeps what is published, from now on.
+/// Spawns the task that stores the published lists.
 pub fn start(tasks: &Tasks, path: PathBuf, published: Arc<Published>, clock: Clock) {
     let keeper =
         Keeper { file: ListFile::new(path), published, clock, seen: None, sign: None, failing: false };
@@ -89,7 +89,7 @@ async fn keep(mut keeper: Keeper, stop: CancellationToken) -> TaskResult {
         keeper = match tokio::task::spawn_blocking(move || keeper.turn()).await {
             Ok(keeper) => keeper,
             Err(error) => {
-                tracing::error!(%error, "lists are not remembered any more");
+                tracing::error!(%error, "stopped storing last-known instances");
                 return Ok(());
             }
         };
@@ -100,14 +100,11 @@ async fn keep(mut keeper: Keeper, stop: CancellationToken) -> TaskResult {
     }
 }
 
-/// What the task works with.
 struct Keeper {
     file: ListFile,
     published: Arc<Published>,
     clock: Clock,
-    /// how many changes were published when it last looked
     seen: Option<u64>,
-    /// when the file was last known to be new
     sign: Option<Instant>,
     failing: bool,
 }
@@ -124,14 +121,14 @@ impl Keeper {
         match done {
             Ok(()) => {
                 if self.failing {
-                    tracing::info!("lists are remembered again");
+                    tracing::info!("storing last-known instances again");
                 }
                 (self.failing, self.seen, self.sign) = (false, Some(changes), Some(Instant::now()));
             }
             Err(error) => {
                 if !self.failing {
                     let file = self.file.path().display();
-                    tracing::warn!(%file, %error, "lists are not remembered: a restart now would leave a gap");
+                    tracing::warn!(%file, %error, "failed to store last-known instances; a restart now would serve outdated or empty lists");
                 }
                 (self.failing, self.seen) = (true, None);
             }

@@ -53,7 +53,7 @@ fn the_newest_list_of_each_service_is_read_and_empty_and_persistent_ones_are_not
     assert_eq!(size(), before, "what is there already is not written again");
     file.write(&[first]).unwrap();
     assert_eq!(read(&path), [owned("a", &[80, 81])]);
-    // another run makes it anew
+    // A new process replaces the file.
     ListFile::new(path.clone()).write(&[service("a", 1, &[90])]).unwrap();
     assert_eq!(read(&path), [owned("a", &[90])]);
 }
@@ -130,7 +130,7 @@ async fn what_cannot_be_read_or_is_too_old_is_as_if_it_were_not_there() {
     file.write(&[service("a", 1, &[80])]).unwrap();
     assert_eq!(sorted(load(path.clone(), now).await), [owned("a", &[80])]);
     assert!(load(path.clone(), now + OLDEST + Millis::from_secs(60)).await.is_empty());
-    // a node that runs without any change is not old
+    // A touched file is not too old.
     file.sign(now + OLDEST).unwrap();
     assert_eq!(load(path, now + OLDEST + Millis::from_secs(60)).await.len(), 1);
 }

@@ -1,4 +1,4 @@
-//! What clients send back.
+//! Parses acknowledgements of UDP pushes.
 
 use serde::Deserialize;
 
@@ -16,7 +16,7 @@ struct Wire<'a> {
     key: Key,
 }
 
-/// Java and Go write text, Node a number.
+/// The Java and Go clients send a string, the Node.js client a number.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Key {
@@ -25,7 +25,7 @@ enum Key {
 }
 
 impl Ack {
-    /// None for everything that acknowledges no push.
+    /// Returns `None` for anything but a push acknowledgement.
     pub(super) fn parse(datagram: &[u8]) -> Option<Self> {
         let wire: Wire<'_> = serde_json::from_slice(datagram).ok()?;
         if wire.kind != "push-ack" {

@@ -1,8 +1,7 @@
-//! Pushes to 1.x subscribers: one socket, packets, acknowledgements, one resend.
+//! UDP pushes to 1.x subscribers, with acknowledgements and one retransmission.
 //!
-//! The naming loop hands over which service is due for whom and never waits. What waits here is kept once per
-//! service and subscriber, so that a slow node sends the newest state rather than all states. A push that is
-//! lost for good costs nothing but time: clients also ask by themselves every 10 s.
+//! Pushes are queued once per service and subscriber, so a slow node sends only the latest state. A lost push
+//! only causes a delay, because clients also poll every 10 s.
 
 mod ack;
 mod packet;
@@ -38,43 +37,43 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 pub(crate) use waiting::{Turn, Turns};
 
-/// Largest datagram that a client could send; acknowledgements of `dump` packets carry data.
+/// Fits the largest datagram; acknowledgements of `dump` packets carry data.
 const RECEIVE: usize = 65_536;
 
-/// Subscribers that may wait at a time, over all services. One more is turned away: it asks by itself every 10 s.
+/// Maximum number of queued subscribers over all services. Further pushes are dropped.
 const MOST_WAITING: usize = 65_536;
 
-/// What pushes need.
+/// Options of [`UdpPush`].
 #[derive(Clone)]
 pub struct UdpOptions {
-    /// silence after which a packet is sent again, once
+    /// Time after which an unacknowledged packet is resent, once.
     pub ack_timeout: Duration,
-    /// packets that may wait for an acknowledgement
+    /// Maximum number of unacknowledged packets.
     pub max_pending: NonZeroUsize,
-    /// what is sent
+    /// Builds the lists.
     pub lists: Lists,
-    /// the switches in force, for `cacheMillis`
+    /// The effective switches, for `cacheMillis`.
     pub switches: Arc<ArcSwap<Switches>>,
     /// Decides whether a subscriber may still be notified.
     pub guard: Arc<dyn Guard>,
-    /// the time
+    /// The clock.
     pub clock: Clock,
 }
 
-/// How pushes went since the start.
+/// Statistics of UDP pushes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PushCounters {
-    /// packets sent for the first time
+    /// Packets sent for the first time.
     pub total: u64,
-    /// acknowledged
+    /// Acknowledged.
     pub succeeded: u64,
-    /// never acknowledged, could not be sent, or given up for want of room
+    /// Never acknowledged, not sent, or dropped because a queue was full.
     pub failed: u64,
-    /// replaced by a newer state before they were acknowledged
+    /// Replaced by a newer state before they were acknowledged.
     pub replaced: u64,
-    /// sent a second time
+    /// Sent a second time.
     pub resent: u64,
-    /// now waiting for an acknowledgement
+    /// Now waiting for an acknowledgement.
     pub pending: u64,
 }
 
@@ -135,15 +134,12 @@ impl UdpPush {
         })))
     }
 
-    /// Where packets leave from.
-    ///
-    /// # Errors
-    /// Those of the operating system.
+    /// Returns the socket's address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.0.socket.local_addr()
     }
 
-    /// How pushes went since the start.
+    /// Returns the push statistics.
     pub fn counters(&self) -> PushCounters {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let counts = &self.0.counts;
@@ -157,7 +153,8 @@ impl UdpPush {
         }
     }
 
-    /// Starts sending, listening and resending. What waits when they are told to stop is still sent.
+    /// Spawns the tasks that send, receive acknowledgements and resend. Queued pushes are still sent at
+    /// shutdown.
     pub fn start(&self, tasks: &Tasks) {
         let shared = self.0.clone();
         tasks.spawn("udp-send", |stop| shared.send_all(stop));
@@ -225,18 +222,18 @@ impl Shared {
     async fn send(&self, service: &ServiceKey, to: &Arc<Subscription>, packet: Arc<Packet>) {
         self.counts.total.fetch_add(1, Ordering::Relaxed);
         let Ok(ip) = to.ip.parse::<IpAddr>() else {
-            tracing::debug!(client = %to.client, "a subscriber's address is no IP address");
+            tracing::debug!(client = %to.client, "subscriber address is not an IP address");
             self.counts.failed.fetch_add(1, Ordering::Relaxed);
             return;
         };
         let address = SocketAddr::new(ip.to_canonical(), to.port);
-        // Noted before it is sent: the answer may be faster than we are.
+        // Track the packet first, since the acknowledgement may arrive before `send_to` returns.
         let noted = lock(&self.pending).sent(Instant::now(), address, to, packet.clone());
         self.counts.replaced.fetch_add(noted.replaced, Ordering::Relaxed);
         self.counts.failed.fetch_add(noted.given_up, Ordering::Relaxed);
         self.resend.notify_one();
         if let Err(error) = self.transmit(&packet, address).await {
-            tracing::debug!(client = %to.client, %service, %error, "a push could not be sent");
+            tracing::debug!(client = %to.client, %service, %error, "failed to send a push");
             if lock(&self.pending).remove(address, packet.key) {
                 self.counts.failed.fetch_add(1, Ordering::Relaxed);
             }
@@ -260,9 +257,9 @@ impl Shared {
             };
             match received {
                 Ok((length, from)) => self.acknowledged(&buffer[..length], from),
-                // Such as a port that is closed: says nothing about this socket.
+                // For example an ICMP error for a closed port, which does not affect this socket.
                 Err(error) => {
-                    tracing::debug!(%error, "nothing received");
+                    tracing::debug!(%error, "failed to receive a datagram");
                     tokio::task::yield_now().await;
                 }
             }
@@ -275,7 +272,7 @@ impl Shared {
         if known {
             self.counts.succeeded.fetch_add(1, Ordering::Relaxed);
         } else {
-            tracing::trace!(%from, "a datagram that acknowledges nothing");
+            tracing::trace!(%from, "ignoring a datagram that matches no pending push");
         }
     }
 
@@ -303,7 +300,7 @@ impl Shared {
                     Some(Due::Again(address, packet, _)) => {
                         self.counts.resent.fetch_add(1, Ordering::Relaxed);
                         if let Err(error) = self.transmit(&packet, address).await {
-                            tracing::debug!(%address, %error, "a push could not be sent again");
+                            tracing::debug!(%address, %error, "failed to resend a push");
                         }
                     }
                 }

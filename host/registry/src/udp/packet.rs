@@ -1,4 +1,4 @@
-//! One datagram.
+//! Encodes push datagrams.
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -7,7 +7,7 @@ use std::io::Write;
 /// Length from which packets are compressed, in bytes. Source: Nacos `UdpPushService.compressIfNecessary`.
 const COMPRESS: usize = 1_024;
 
-/// A packet as it is sent, and the key that acknowledges it. The same for all who get the same list.
+/// An encoded push and its acknowledgement key, shared by all recipients of a list.
 #[derive(Debug)]
 pub(super) struct Packet {
     pub(super) key: u64,
@@ -40,7 +40,7 @@ fn plain(key: u64, data: &[u8]) -> Vec<u8> {
     text
 }
 
-/// None when the compressor fails, which it cannot when it writes to memory.
+/// Returns `None` if compression fails, which cannot happen when writing to memory.
 fn compressed(plain: &[u8]) -> Option<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(plain.len() / 4), Compression::fast());
     encoder.write_all(plain).ok()?;

@@ -1,4 +1,4 @@
-//! Packets that wait for an acknowledgement: a bounded table in the order of sending.
+//! Bounded table of unacknowledged packets.
 
 use super::packet::Packet;
 use muster_core::ServiceKey;
@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A packet to one receiver.
 type Id = (SocketAddr, u64);
 
 #[derive(Debug)]
@@ -19,31 +18,29 @@ struct Sent {
     again: bool,
 }
 
-/// What else happened when a packet was noted.
+/// Packets evicted by a new one.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Noted {
     pub(super) replaced: u64,
     pub(super) given_up: u64,
 }
 
-/// What is due.
+/// What to do with a packet whose timeout has passed.
 #[derive(Debug)]
 pub(super) enum Due {
-    /// the same packet again
     Again(SocketAddr, Arc<Packet>, Arc<Subscription>),
-    /// silent twice
+    /// The retransmission was not acknowledged either.
     GivenUp,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Pending {
     most: usize,
     timeout: Duration,
     sent: HashMap<Id, Sent>,
-    /// which packet holds the newest state of a service at a receiver
+    /// The latest packet for each receiver and service.
     newest: HashMap<(SocketAddr, ServiceKey), u64>,
-    /// in the order of falling due, because the timeout is the same for all; may name packets that are gone
+    /// Deadlines in order, since all timeouts are equal. May hold stale entries.
     order: VecDeque<(Instant, Id)>,
 }
 
@@ -56,8 +53,8 @@ impl Pending {
         self.sent.len()
     }
 
-    /// Notes a packet that is about to be sent. An older one for the same service and receiver is forgotten:
-    /// sent again, it would tell of a state that is past.
+    /// Tracks a packet that is about to be sent. It replaces an older one for the same service and receiver,
+    /// whose retransmission would be outdated.
     pub(super) fn sent(
         &mut self,
         now: Instant,
@@ -79,7 +76,7 @@ impl Pending {
         noted
     }
 
-    /// Forgets a packet; false when nobody waits for it any more.
+    /// Removes a packet, and returns whether it was pending.
     pub(super) fn remove(&mut self, from: SocketAddr, key: u64) -> bool {
         let Some(sent) = self.sent.remove(&(from, key)) else { return false };
         let place = (from, sent.subscription.service.clone());
@@ -89,17 +86,17 @@ impl Pending {
         true
     }
 
-    /// When to look again. May be too early, never too late.
+    /// Returns the earliest deadline, which may be stale.
     pub(super) fn next_due(&self) -> Option<Instant> {
         self.order.front().map(|(due, _)| *due)
     }
 
-    /// Takes out one packet that is due.
+    /// Handles one packet whose timeout has passed.
     pub(super) fn due(&mut self, now: Instant) -> Option<Due> {
         while self.order.front().is_some_and(|(due, _)| *due <= now) {
             let (_, id) = self.order.pop_front()?;
             match self.sent.get_mut(&id) {
-                None => {} // acknowledged or replaced
+                None => {} // Acknowledged or replaced.
                 Some(sent) if sent.again => {
                     self.remove(id.0, id.1);
                     return Some(Due::GivenUp);
@@ -117,7 +114,7 @@ impl Pending {
 
     fn line_up(&mut self, now: Instant, id: Id) {
         self.order.push_back((now + self.timeout, id));
-        // Names of packets that are gone leave when they fall due; never let them outnumber the living.
+        // Keep stale entries proportional to the live ones.
         if self.order.len() > 64 + 2 * self.most.min(self.sent.len() * 2) {
             let sent = &self.sent;
             self.order.retain(|(_, id)| sent.contains_key(id));

@@ -1,4 +1,4 @@
-//! Pushes that wait to be sent: the newest state once per service, and who gets it.
+//! Queue of pushes that keeps only the latest state of each service.
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -9,22 +9,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Services whose turn it may be at the same time: a filter that takes its time holds up those that it is asked about.
+/// Maximum number of services pushed concurrently, so that a slow filter delays only its own services.
 const AT_ONCE: usize = 16;
 
-/// Pushes, from those who know of a change to the one task that sends them.
+/// A multi-producer push queue with one consumer task.
 pub(crate) struct Turns {
     waiting: Mutex<Waiting>,
     work: Notify,
 }
 
 impl Turns {
-    /// Room for `most` subscribers at a time, over all services.
+    /// Creates a queue for `capacity` subscribers over all services.
     pub(crate) fn new(most: usize) -> Self {
         Self { waiting: Mutex::new(Waiting::new(most)), work: Notify::new() }
     }
 
-    /// Takes a push of what changed at `since` in; answers how many subscribers were turned away because too many wait already.
+    /// Queues a push, and returns the number of subscribers dropped because the queue is full.
     pub(crate) fn put(
         &self,
         since: Millis,
@@ -36,8 +36,8 @@ impl Turns {
         turned_away
     }
 
-    /// Has `push` see to each until told to stop; what waits then is still pushed. Turns of one service come one after the
-    /// other, or an older state could be sent last.
+    /// Calls `push` for each batch until stopped, then drains the queue. Batches of one service run in
+    /// sequence, so that an older state is never sent last.
     pub(crate) async fn each<F: Future<Output = ()>>(
         &self,
         stop: CancellationToken,
@@ -78,13 +78,11 @@ struct Service {
     to: HashMap<ClientId, Arc<Subscription>>,
 }
 
-/// A service whose turn it is.
+/// One service's push.
 pub(crate) struct Turn {
-    /// when the first change happened that subscribers have not heard of
+    /// Time of the earliest change in this push.
     pub(crate) since: Millis,
-    /// its newest state
     pub(crate) snapshot: Arc<ServiceSnapshot>,
-    /// who gets it
     pub(crate) to: Vec<Arc<Subscription>>,
 }
 
@@ -92,7 +90,7 @@ struct Waiting {
     most: usize,
     services: HashMap<ServiceKey, Service>,
     order: VecDeque<ServiceKey>,
-    /// those whose turn it is
+    /// Services that are being pushed.
     busy: HashSet<ServiceKey>,
     subscribers: usize,
 }
@@ -129,7 +127,7 @@ impl Waiting {
         turned_away
     }
 
-    /// The service that has waited longest, of those whose turn it is not already.
+    /// Dequeues the oldest service that is not being pushed.
     fn take(&mut self) -> Option<Turn> {
         let next = self.order.iter().position(|service| !self.busy.contains(service))?;
         let key = self.order.remove(next)?;

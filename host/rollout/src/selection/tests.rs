@@ -61,7 +61,7 @@ impl Node {
         Kept::load(&self.settings.node.data_dir).unwrap()
     }
 
-    /// Records a file as a running node does that refuses it.
+    /// Records a file as refused, as a running node would.
     fn refuse(&self, name: &str) {
         let (package, mut kept) = (Package::of_file(&self.file(name)).unwrap(), self.kept());
         kept.entry(&package.component.identity(), Origin::Folder).folder = Some(package.digests());
@@ -100,7 +100,7 @@ fn a_broken_or_missing_stored_file_is_an_error_that_names_it_and_the_fix() {
     let file = stored.join(format!("{}.wasm", digests.component));
     fs::write(&file, "other").unwrap();
     let error = node.start().unwrap_err();
-    assert!(error.contains("is broken") && error.contains("wanted.json"), "{error}");
+    assert!(error.contains("is corrupt") && error.contains("wanted.json"), "{error}");
     fs::remove_file(&file).unwrap();
     let error = node.start().unwrap_err();
     assert!(error.contains("is missing") && error.contains(&digests.component), "{error}");
@@ -123,7 +123,7 @@ fn stored_files_that_nobody_wants_are_removed() {
     node.install("one");
     node.install("two");
     let files = fs::read_dir(node.settings.node.data_dir.join("plugins")).unwrap().count();
-    assert_eq!(files, 3, "the list, one component, the manifest of both");
+    assert_eq!(files, 3, "the index, one component and the shared manifest");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn unusable_files_are_passed_over_with_the_fix() {
         warnings[2..],
         [
             "plugin F/c.wasm: \"file\" is the name of a bundled plugin; rename it, or set plugins.replace-bundled = true",
-            "plugins: F/own.wasm and F/d.wasm are both called \"own\"; rename one"
+            "plugins: F/own.wasm and F/d.wasm are both named \"own\"; rename one"
         ]
     );
     assert_eq!(node.start(), runs("one"));
@@ -192,7 +192,7 @@ fn an_unsigned_file_stops_only_the_start_that_sees_it_first() {
     node.put("own", "one", MANIFEST);
     assert!(node.start().unwrap_err().contains("it is not signed"));
     node.refuse("own.wasm");
-    // A running node leaves these alone before it looks at signatures.
+    // A running node skips these before it checks signatures.
     node.put("copy", "other", MANIFEST);
     node.put("taken", "other", &MANIFEST.replace("own", "file"));
     assert_eq!((node.start(), node.start()), (Ok(None), Ok(None)));
@@ -213,7 +213,7 @@ fn a_refused_file_is_judged_again_when_the_settings_name_its_plugin() {
         node.put("a", "one", &MANIFEST.replace("member-lookup", kind));
         node.refuse("a.wasm");
         assert_eq!(node.start(), Ok(None));
-        assert!(node.warnings()[0].starts_with("plugin F/a.wasm: this version was given up"));
+        assert!(node.warnings()[0].starts_with("plugin F/a.wasm: this version was rolled back"));
 
         fs::write(node.file("muster.toml"), text).unwrap();
         let named = Settings::load(&node.file("muster.toml")).unwrap();

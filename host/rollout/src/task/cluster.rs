@@ -1,4 +1,5 @@
-//! The node's part in what the members decide together: it follows what they have agreed on, and says what it found.
+//! This node's part in cluster rollouts: it reconciles with the replicated state and proposes its own
+//! results.
 
 use crate::RolloutError;
 use crate::candidate::{Bond, Plugin};
@@ -19,25 +20,26 @@ use muster_core::rollout::{
 use muster_raft::{Behalf, ProposeError, Role, Store};
 use std::collections::BTreeSet;
 
-/// Who changes a version that goes its way without an operator, in the record of changes.
+/// The actor recorded in the audit log for automatic rollout steps.
 const ITSELF: &str = "plugin rollout";
 
-/// Something that is to be said to all members.
+/// An action to propose through Raft.
 pub(crate) struct Saying {
     pub(crate) whom: Identity,
     pub(crate) act: Act,
-    /// the operator who waits for it
+    /// The operator waiting for the result, if any.
     pub(crate) reply: Option<Reply>,
 }
 
-/// It was said, or could not be.
+/// A proposal and its result.
 pub(crate) struct Said {
     saying: Saying,
     told: Result<(), ProposeError>,
 }
 
 impl Saying {
-    /// `date`: of now, for the record of changes. What an operator does has its entry by whoever let him in.
+    /// Submits the proposal. `date` is the current time, for the audit log. Operator requests are audited by
+    /// the API layer.
     pub(crate) async fn run(self, store: &Store, registry: &dyn Registry, date: Millis) -> Said {
         let (kind, name) = self.whom.clone();
         let is_change = !matches!(self.act, Act::Ready { .. });
@@ -48,17 +50,17 @@ impl Saying {
         } else {
             telling.await
         };
-        // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
+        // Once the loop responds, the change is visible in the rows. Fails only during shutdown.
         registry.sync().await;
         Said { saying: self, told }
     }
 }
 
-/// Who has a say.
+/// The members that vote on a rollout.
 pub(crate) struct Group {
     node: u64,
     leads: bool,
-    /// voters of the Raft group that this node has a connection to, and itself
+    /// This node and the connected voters of the Raft group.
     alive: BTreeSet<u64>,
     voters: usize,
 }
@@ -77,7 +79,7 @@ impl Task {
         }
     }
 
-    /// How far the members are with the candidate of a plugin.
+    /// Returns the members' progress with the candidate of a plugin.
     pub(crate) fn members(&self, whom: &Identity, group: &Group) -> Option<MembersView> {
         let row = self.parts.agreed.get(whom)?;
         let coming = row.candidate.as_ref().filter(|_| group.voters > 1)?;
@@ -88,7 +90,7 @@ impl Task {
         })
     }
 
-    /// Whether all members want this version already, or wait for it.
+    /// Returns whether this version is already the cluster's active version or candidate.
     pub(crate) fn is_wanted(&self, whom: &Identity, digests: &Digests) -> bool {
         let row = self.parts.agreed.get(whom);
         row.is_some_and(|row| {
@@ -97,30 +99,30 @@ impl Task {
         })
     }
 
-    /// Something was said, or could not be.
+    /// Handles the result of a proposal.
     pub(crate) async fn said(&mut self, Said { saying, told }: Said) {
         let Saying { whom, act, reply } = saying;
         self.speaking.remove(&whom);
         self.follow(&whom).await;
         self.publish();
         match (reply, told) {
-            // Whoever asked may have gone.
+            // The caller may have gone.
             (Some(reply), told) => drop(reply.send(told.map_err(RolloutError::from))),
             (None, Err(error)) if matches!(act, Act::Install { .. }) => {
-                tracing::error!(plugin = whom.1, %error, "the other members could not be told of a file; change it again");
+                tracing::error!(plugin = whom.1, %error, "failed to propose the file to the other members; modify it to retry");
             }
             (None, Err(error)) if matches!(act, Act::CallOff { .. }) => {
-                tracing::error!(plugin = whom.1, %error, "a new version stays in quarantine; `muster plugin quarantine NAME --release` lets it out");
+                tracing::error!(plugin = whom.1, %error, "failed to release the new version from quarantine; run `muster plugin quarantine NAME --release`");
             }
-            // What is still true is said again.
-            (None, Err(error)) => tracing::debug!(plugin = whom.1, %error, "the members could not be told"),
+            // It is proposed again if it still applies.
+            (None, Err(error)) => tracing::debug!(plugin = whom.1, %error, "rollout proposal failed"),
             (None, Ok(())) => {}
         }
     }
 
-    // What was found here.
+    // Local results.
 
-    /// Says what the members have not heard yet.
+    /// Proposes the local results that are not committed yet.
     pub(crate) fn speak(&mut self) {
         let group = self.group();
         for (whom, row) in self.parts.agreed.all().iter() {
@@ -133,7 +135,7 @@ impl Task {
         }
     }
 
-    /// What an operator who rolls back here wants of all members; none where it is the affair of this node alone.
+    /// Returns the cluster action for an operator's rollback, or `None` if the rollback is local.
     pub(crate) fn withdrawal(&mut self, whom: &Identity) -> Result<Option<Act>, RolloutError> {
         let why = || Reason::Operator.to_string();
         let candidate = self.candidate(whom);
@@ -150,7 +152,7 @@ impl Task {
         }
     }
 
-    // What the members have agreed on.
+    // Replicated state.
 
     pub(crate) async fn follow_all(&mut self) {
         for whom in self.parts.agreed.all().keys() {
@@ -158,7 +160,7 @@ impl Task {
         }
     }
 
-    /// Brings one plugin to where the members want it.
+    /// Reconciles one plugin with the cluster's desired state.
     pub(crate) async fn follow(&mut self, whom: &Identity) {
         let Some(row) = self.parts.agreed.get(whom) else { return };
         if let Some(plugin) = self.plugins.get_mut(whom) {
@@ -177,11 +179,11 @@ impl Task {
         let is_off = self.kept.get(whom).is_some_and(|entry| entry.called_off);
         let Some(active) = self.active(whom).filter(|_| off != is_off) else { return };
         active.call_off(off);
-        // A bundled one has no file: its entry only says this.
+        // A bundled plugin has no files; its entry holds only this flag.
         self.kept.entry(whom, Origin::Installed).called_off = off;
         self.save().await;
         self.parts.registry.push_filtered_lists(whom).await;
-        tracing::warn!(plugin = whom.1, off, "a plugin was put into quarantine, or let out");
+        tracing::warn!(plugin = whom.1, off, "plugin quarantine changed");
     }
 
     async fn follow_active(&mut self, whom: &Identity, row: &Wanted) {
@@ -207,13 +209,13 @@ impl Task {
         self.plugins.get(whom)?.refused.as_ref().map(|(serial, _)| *serial)
     }
 
-    /// Whether no candidate is this version.
+    /// Returns whether `version` is not the current candidate.
     fn is_free_of(&self, whom: &Identity, version: &Digests) -> bool {
         let candidate = self.plugins.get(whom).and_then(|plugin| plugin.candidate.as_ref());
         candidate.is_none_or(|candidate| candidate.digests != *version)
     }
 
-    /// The members have made a version active: so does this node, as soon as it can.
+    /// Activates, as soon as possible, a version that the cluster has activated.
     async fn catch_up(&mut self, whom: &Identity, wanted: &Digests, serial: u64) {
         let now = self.parts.clock.now();
         let candidate = self.candidate(whom).filter(|one| one.digests == *wanted && one.bond != Bond::Own);
@@ -226,7 +228,7 @@ impl Task {
             return;
         };
         if matches!(candidate.rollout.stage(), Stage::Shadow | Stage::Canary { .. }) {
-            // The others did not wait for it.
+            // The other members did not wait for this one.
             let _ = candidate.rollout.promote(now, true);
         }
         let decision = candidate.rollout.agreed(now);
@@ -236,7 +238,7 @@ impl Task {
         self.carry_out(whom, decision).await;
     }
 
-    /// The active version was taken back.
+    /// Handles the withdrawal of the active version.
     async fn leave(&mut self, whom: &Identity, gone: Option<&Withdrawn>) {
         let Some(plugin) = self.plugins.get_mut(whom) else {
             return self.go_back(whom).await;
@@ -254,8 +256,8 @@ impl Task {
 
     async fn go_back(&mut self, whom: &Identity) {
         match self.return_to_previous(whom).await {
-            Ok(()) => tracing::warn!(plugin = whom.1, "the active version was rolled back"),
-            Err(error) => tracing::error!(plugin = whom.1, %error, "the version stays active"),
+            Ok(()) => tracing::warn!(plugin = whom.1, "rolled back the active version"),
+            Err(error) => tracing::error!(plugin = whom.1, %error, "failed to roll back; the version stays active"),
         }
     }
 
@@ -274,7 +276,7 @@ impl Task {
         }
     }
 
-    /// A version is on its way.
+    /// Starts the rollout of the cluster's candidate.
     async fn take_up(&mut self, whom: &Identity, coming: &Coming) {
         if self.candidate(whom).is_some_and(|one| one.rollout.stage() != Stage::Probation) {
             self.give_up(whom, Reason::Replaced).await;
@@ -297,7 +299,7 @@ impl Task {
                 candidate.rollout.promote(now, true)
             }
             (Push::Canary, Stage::Canary { .. } | Stage::Ready) => Ok(Decision::Stay),
-            // Looked at again when it is validated.
+            // Reconciled again after validation.
             _ => return,
         };
         candidate.pushed = to;
@@ -305,7 +307,7 @@ impl Task {
     }
 }
 
-/// What the members have not heard of this plugin.
+/// Returns the next action to propose for this plugin, if any.
 fn to_say(plugin: &mut Plugin, row: &Wanted, group: &Group) -> Option<Act> {
     if let Some((serial, why)) = &plugin.refused {
         let (serial, why) = (*serial, why.clone());
@@ -319,13 +321,13 @@ fn to_say(plugin: &mut Plugin, row: &Wanted, group: &Group) -> Option<Act> {
     {
         return Some(Act::Ready { serial, node: group.node, tried });
     }
-    // Twice in a row: a connection to a member may just be changing.
+    // Require two consecutive checks, because a member may be reconnecting.
     let is_unanimous = group.leads && may_activate(coming, &group.alive);
     let was_unanimous = std::mem::replace(&mut plugin.unanimous, is_unanimous);
     (is_unanimous && was_unanimous).then_some(Act::Activate { serial })
 }
 
-/// Whether a version with this serial is there to be taken back.
+/// Returns whether the version with this serial can be withdrawn.
 fn can_withdraw(row: &Wanted, serial: u64) -> bool {
     let is_coming = row.candidate.as_ref().is_some_and(|coming| coming.serial == serial);
     is_coming || (row.active_serial == serial && row.has_previous)

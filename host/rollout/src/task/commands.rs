@@ -1,4 +1,4 @@
-//! What operators ask for: answered at once, or when all members have been told.
+//! Operator commands of the rollout task.
 
 use crate::handle::Command;
 use crate::history::Event;
@@ -10,7 +10,7 @@ use crate::{RolloutError, Wish};
 use muster_core::rollout::{Act, Decision, Digests, Push, Reason, Stage};
 
 impl Task {
-    /// Answers an operator: at once, or when all members have been told.
+    /// Handles a command. Replies immediately, or once its action has been committed through Raft.
     pub(crate) async fn wished(&mut self, Command { whom, wish, by, reply }: Command) {
         self.note(&whom, &wish, by);
         let act = match wish {
@@ -23,25 +23,28 @@ impl Task {
             Wish::CallOff(off) => self.call_off(&whom, off).map(Some),
             Wish::Adopt(package) => self.adopt(&whom, &package).await.map(|()| None),
         };
-        // Each turn of the loop takes all sayings: one that is there now came of this command, which ends with it.
+        // Each loop iteration drains the proposals, so one that is queued now came from this command, and the
+        // reply waits for it.
         let act = act.map(|act| act.or_else(|| self.sayings.pop().map(|saying| saying.act)));
         match act {
             Ok(Some(act)) => self.sayings.push(Saying { whom, act, reply: Some(reply) }),
             other => {
                 self.publish();
-                // Whoever asked may have gone.
+                // The caller may have gone.
                 let _ = reply.send(other.map(drop));
             }
         }
     }
 
-    /// Whether it was found in the folder of this node alone: no stranger's, whoever sends it, and approved that way.
+    /// Returns whether the package was found in this standalone node's plugin directory. It is then trusted
+    /// and approved as a local file, whoever sends it.
     fn lies_here(&self, whom: &Identity, package: &Package) -> bool {
         let found = self.kept.get(whom).and_then(|entry| entry.folder.as_ref());
         self.is_own(whom) && found == Some(&package.digests())
     }
 
-    /// Whether a version may come at all. Asked before anything is kept of it: whoever sends it may be anybody.
+    /// Checks that a version may be installed. Runs before anything is stored, because the sender is
+    /// untrusted.
     fn may_come(&self, whom: &Identity, package: &Package, origin: Origin) -> Result<(), RolloutError> {
         let name = || whom.1.clone();
         if self.is_taken(whom) {
@@ -60,7 +63,7 @@ impl Task {
         Ok(stored.map_err(|_| RolloutError::Stopping)??)
     }
 
-    /// What is to be said to all members so that this version comes. Its files are here from now on.
+    /// Stores the files of a version and returns the action that starts its cluster rollout.
     pub(crate) async fn send(
         &mut self,
         whom: &Identity,
@@ -74,7 +77,7 @@ impl Task {
         Ok(Act::Install { version, approved, replaces: self.active(whom).is_some() })
     }
 
-    /// A version of the folder of a node that is alone.
+    /// Starts the rollout of a version from the plugin directory of a standalone node.
     pub(crate) async fn install_own(
         &mut self,
         whom: &Identity,
@@ -108,11 +111,11 @@ impl Task {
         let now = self.parts.clock.now();
         let name = || whom.1.clone();
         let candidate = self.candidate(whom).ok_or_else(|| RolloutError::NoCandidate { name: name() })?;
-        // Where all members have a say, this one only finds out what there is to say.
+        // Work on a copy: in a cluster rollout, this member only determines which action to propose.
         let mut rollout = candidate.rollout.clone();
         let decision = rollout.promote(now, to_the_end);
         let decision = decision.map_err(|source| RolloutError::NotNow { name: name(), source })?;
-        tracing::info!(plugin = whom.1, to_the_end, "an operator moves a version on");
+        tracing::info!(plugin = whom.1, to_the_end, "operator promoted the candidate");
         if let Some(serial) = candidate.agreed() {
             let to = if matches!(decision, Decision::Enter(_)) { Push::Canary } else { Push::Active };
             return Ok(Some(Act::Push { serial, to }));
@@ -135,7 +138,7 @@ impl Task {
             return Ok(None);
         }
         self.return_to_previous(whom).await?;
-        tracing::warn!(plugin = whom.1, "an operator rolled the active version back");
+        tracing::warn!(plugin = whom.1, "operator rolled back the active version");
         Ok(None)
     }
 

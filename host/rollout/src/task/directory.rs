@@ -8,22 +8,22 @@ use crate::plugins::PluginsError;
 use std::path::Path;
 
 impl Task {
-    /// What is new in the folder.
+    /// Scans the plugin directory for changes.
     pub(super) async fn look(&mut self) {
         let Some(mut folder) = self.folder.take() else { return };
         let looked = tokio::task::spawn_blocking(move || (folder.look(), folder)).await;
-        // It does not panic; if it ever does, the folder is not looked at any more.
+        // The scan should not panic. If it does, the directory is no longer watched.
         let Ok((found, folder)) = looked else { return };
         self.folder = Some(folder);
         for package in found {
             match package {
                 Ok(package) => self.found(package).await,
-                Err(error) => tracing::warn!(%error, "a file of plugins.directory is left alone"),
+                Err(error) => tracing::warn!(%error, "skipping file in plugins.directory"),
             }
         }
     }
 
-    /// A file of the folder is new or changed.
+    /// Handles a new or changed file in the plugin directory.
     async fn found(&mut self, package: Package) {
         let (whom, digests) = (package.component.identity(), package.digests());
         let last = self.kept.get(&whom).and_then(|entry| entry.folder.clone());
@@ -35,7 +35,7 @@ impl Task {
             last.and_then(|last| self.folder.as_ref()?.other(&path, &whom, &last).map(Path::to_owned));
         if let Some(first) = holder {
             let error = PluginsError::Twice { name: whom.1, first, second: path };
-            tracing::warn!(%error, "a file of plugins.directory is left alone");
+            tracing::warn!(%error, "skipping file in plugins.directory");
             return;
         }
         let origin = path.display().to_string();
@@ -49,11 +49,11 @@ impl Task {
         };
         let is_untrusted = matches!(installed, Err(RolloutError::NotTrusted { .. }));
         match installed {
-            Ok(()) => tracing::info!(file = origin, "a new version is in plugins.directory"),
+            Ok(()) => tracing::info!(file = origin, "found new version in plugins.directory"),
             Err(RolloutError::IsActive { .. }) => {}
             Err(error) => {
-                tracing::warn!(file = origin, %error, "a file of plugins.directory is left alone");
-                // That nobody signed it stops a start, unless this node has seen it and went on.
+                tracing::warn!(file = origin, %error, "skipping file in plugins.directory");
+                // An untrusted file prevents startup unless the running node has recorded it.
                 if !is_untrusted {
                     return;
                 }

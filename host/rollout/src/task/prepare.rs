@@ -22,7 +22,7 @@ impl Task {
 
     pub(crate) fn begin(&mut self, whom: &Identity, digests: Digests, origin: Origin, bond: Bond) {
         self.serial += 1;
-        // that of one on probation, whose place this one takes
+        // End the trial of a version on probation, which this one replaces.
         self.end_trial(whom);
         let company = if bond == Bond::Own { Company::Alone } else { Company::Members };
         let candidate = Candidate {
@@ -37,7 +37,7 @@ impl Task {
             trial: None,
             before: muster_wasm::Counters::default(),
         };
-        tracing::info!(plugin = whom.1, sha256 = candidate.digests.component, "a version is on its way");
+        tracing::info!(plugin = whom.1, sha256 = candidate.digests.component, "rollout started");
         let (date, whence) = (self.parts.clock.date(), self.whence(&candidate.digests, bond));
         let plugin = self.plugins.entry(whom.clone()).or_default();
         plugin.stories.begin(&candidate.digests, date, whence);
@@ -68,7 +68,7 @@ impl Task {
         let is_behind = matches!(candidate.bond, Bond::Behind(_));
         let decision = match end {
             Err(why) => candidate.rollout.refused(now, why),
-            // The member that it was sent to may see this otherwise.
+            // The member that received the version may have different settings.
             Ok(Done::Fetched(_)) if is_taken => {
                 candidate.rollout.refused(now, RolloutError::Bundled { name: whom.1.clone() }.to_string())
             }
@@ -92,7 +92,7 @@ impl Task {
                 candidate.rollout.prepared(now, Stage::Compiled);
                 candidate.version = Some(version.clone());
                 let digests = candidate.digests.clone();
-                // What all members use was approved when it came.
+                // A version that the cluster activated was approved at installation.
                 let may_follow = if is_behind { Ok(()) } else { self.may_follow(&whom, &version, &digests) };
                 match (may_follow, self.candidate(&whom)) {
                     (Err(refused), Some(candidate)) => candidate.rollout.refused(now, refused.to_string()),
@@ -115,7 +115,7 @@ impl Task {
         self.follow(&whom).await;
     }
 
-    /// Whether a version asks for no more than the active one, or for what an operator has approved.
+    /// Checks that a version requests no more than the active one, unless an operator approved it.
     fn may_follow(
         &self,
         whom: &Identity,

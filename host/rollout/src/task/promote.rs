@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Task {
-    /// Moves all candidates on by what was counted.
+    /// Advances all candidates based on their statistics.
     pub(super) async fn observe(&mut self) {
         let now = self.parts.clock.now();
         let mut decisions = Vec::new();
@@ -32,7 +32,7 @@ impl Task {
     pub(crate) async fn carry_out(&mut self, whom: &Identity, decision: Decision) {
         self.tell(whom, &decision);
         match decision {
-            // What is ready is said at the next look.
+            // Readiness is proposed at the next evaluation.
             Decision::Stay | Decision::Ready => {}
             Decision::Enter(stage) => self.try_out(whom, stage),
             Decision::Activate => self.activate(whom).await,
@@ -40,7 +40,7 @@ impl Task {
                 self.end_trial(whom);
                 if let Some(plugin) = self.plugins.get_mut(whom) {
                     plugin.candidate = None;
-                    tracing::info!(plugin = whom.1, "the new version has proved itself");
+                    tracing::info!(plugin = whom.1, "new version passed probation");
                     self.save().await;
                 }
             }
@@ -51,7 +51,7 @@ impl Task {
                 let example = failed.example.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
                 let why = format!("{}{example}", failed.reason);
                 self.drop_candidate(whom, failed).await;
-                // One that came late finds out for itself alone: the others have found it good.
+                // A member that is catching up rolls back only locally: the others have accepted the version.
                 let Some(plugin) = self.plugins.get_mut(whom) else { return };
                 match bond {
                     Bond::Own => {}
@@ -62,15 +62,15 @@ impl Task {
         }
     }
 
-    /// Shadow or canary.
+    /// Enters the shadow or canary stage.
     fn try_out(&mut self, whom: &Identity, stage: Stage) {
         let version = self.candidate(whom).and_then(|candidate| candidate.version.clone());
         self.watch(whom, stage, version.as_ref());
-        tracing::info!(plugin = whom.1, stage = stage.word(), "a new version goes on");
+        tracing::info!(plugin = whom.1, stage = stage.word(), "candidate entered the next stage");
     }
 
-    /// Has checks call the version that is not active, too, and counts from zero. `other` is the candidate, or the
-    /// former version while the candidate is on probation.
+    /// Makes probes also call the inactive version, with fresh statistics. `other` is the candidate, or the
+    /// previous version during probation.
     fn watch(&mut self, whom: &Identity, stage: Stage, other: Option<&PluginVersion>) {
         let shadow_share = self.limits.shadow_share;
         let Some(check) = other.and_then(PluginVersion::health_check) else { return };
@@ -102,13 +102,13 @@ impl Task {
         self.save().await;
         let info = version.info();
         let (version, sha256) = (info.version, info.inspection.sha256);
-        tracing::info!(plugin = whom.1, version, sha256, "a new version is active");
+        tracing::info!(plugin = whom.1, version, sha256, "new version is active");
     }
 
-    /// Has another version called from now on, and answers the former one.
+    /// Activates `version` and returns the previous one.
     ///
-    /// Whether the plugin is called off is for the row of all members to say, whatever its version: else the row would
-    /// call this one off when it is looked at next.
+    /// An operator's quarantine carries over: the replicated row decides it for all versions, and would
+    /// otherwise reapply it at the next sync.
     pub(super) async fn switch(&mut self, whom: &Identity, version: &PluginVersion) -> Option<PluginVersion> {
         let is_off = self.kept.get(whom).is_some_and(|entry| entry.called_off);
         version.call_off(is_off);
@@ -116,14 +116,15 @@ impl Task {
         self.parts.registry.clear_filter_cache();
         self.parts.registry.rebind_filters().await;
         self.parts.registry.push_filtered_lists(whom).await;
-        // Another version ends a quarantine. Where there are other members, what one has by itself ends none of theirs.
+        // Switching versions ends a quarantine, but only on a standalone node: one member's switch must not
+        // release it for the others.
         if is_off && self.parts.links.is_none() {
             self.sayings.push(Saying { whom: whom.clone(), act: Act::CallOff { off: false }, reply: None });
         }
         former
     }
 
-    /// Probes in flight end with the candidate they began with.
+    /// Ends the trial. Probes in flight finish with the candidate they started with.
     pub(crate) fn end_trial(&self, whom: &Identity) {
         if whom.0 == PluginKind::HealthCheck {
             self.shared.0.trials.set(&whom.1, None);

@@ -10,7 +10,7 @@ use muster_core::plugin::PluginKind;
 use muster_core::rollout::{Decision, Digests, Stage};
 
 impl Task {
-    /// What is to be kept of them over a restart.
+    /// Returns a snapshot of all histories for saving.
     pub(crate) fn diary(&self) -> Diary {
         let told = self.plugins.iter().map(|(whom, plugin)| (whom, plugin.stories.all()));
         let chapters = told.filter(|(_, versions)| !versions.is_empty()).map(|((kind, name), versions)| {
@@ -19,7 +19,8 @@ impl Task {
         Diary { path: self.stories.join(FILE), chapters: chapters.collect() }
     }
 
-    /// What an operator asks for, before it is done. Who sends a version is told when it is on its way.
+    /// Records an operator's request before it is executed. An installation is recorded when its rollout
+    /// starts.
     pub(crate) fn note(&mut self, whom: &Identity, wish: &Wish, by: Option<By>) {
         let Some(by) = by else { return };
         let what = match wish {
@@ -28,11 +29,11 @@ impl Task {
                 return;
             }
             Wish::Adopt(_) => return,
-            Wish::Promote { to_the_end: false } => "sent on to its next stage",
-            Wish::Promote { to_the_end: true } => "made active without waiting",
-            Wish::RollBack => "taken back",
-            Wish::CallOff(true) => "put into quarantine",
-            Wish::CallOff(false) => "let out of quarantine",
+            Wish::Promote { to_the_end: false } => "promoted to the next stage",
+            Wish::Promote { to_the_end: true } => "activated without waiting",
+            Wish::RollBack => "rollback requested",
+            Wish::CallOff(true) => "quarantined",
+            Wish::CallOff(false) => "released from quarantine",
         };
         let date = self.parts.clock.date();
         let active = self.kept.get(whom).and_then(|entry| entry.active.clone());
@@ -44,7 +45,7 @@ impl Task {
         }
     }
 
-    /// How a version came that is on its way from now on.
+    /// Returns the event that describes how a new candidate arrived.
     pub(crate) fn whence(&mut self, digests: &Digests, bond: Bond) -> Event {
         match (self.sent.take_if(|sent| sent.0 == *digests), bond) {
             (Some((_, by)), _) => Event::Sent(by),
@@ -54,7 +55,7 @@ impl Task {
         }
     }
 
-    /// What becomes of a version on its way, before it is carried out. Why one is given up is told where that is kept.
+    /// Records a decision before it is executed. Rollbacks are recorded by `record_rollback`.
     pub(crate) fn tell(&mut self, whom: &Identity, decision: &Decision) {
         if matches!(decision, Decision::Stay | Decision::RollBack(_)) {
             return;

@@ -36,7 +36,7 @@ impl Task {
             sha256 = candidate.digests.component,
             reason = reason.word(),
             example = failed.example,
-            "a version is rolled back: {reason}"
+            "version rolled back: {reason}"
         );
         let (is_active, date) = (failed.stage == Stage::Probation, self.parts.clock.date());
         if let Some(plugin) = self.plugins.get_mut(whom) {
@@ -44,7 +44,7 @@ impl Task {
         }
         if is_active {
             if let Err(error) = self.return_to_previous(whom).await {
-                tracing::error!(plugin = whom.1, %error, "the version stays active");
+                tracing::error!(plugin = whom.1, %error, "failed to roll back; the version stays active");
             }
             return;
         }
@@ -59,7 +59,7 @@ impl Task {
         self.save().await;
     }
 
-    /// Makes the version before the active one active again.
+    /// Reactivates the previous version.
     pub(crate) async fn return_to_previous(&mut self, whom: &Identity) -> Result<(), RolloutError> {
         let none = || RolloutError::NoPrevious { name: whom.1.clone() };
         let entry = self.kept.get(whom).filter(|entry| entry.has_previous).ok_or_else(none)?;
@@ -87,7 +87,7 @@ impl Task {
         Ok(())
     }
 
-    /// Keeps the story of a version that was active, unless it is known already why it no longer is.
+    /// Records the rollback of an active version, unless its reason is already recorded.
     fn note_left(&mut self, whom: &Identity, left: Option<Digests>, version: Option<String>) {
         let (now, date) = (self.parts.clock.now(), self.parts.clock.date());
         let plugin = self.plugins.entry(whom.clone()).or_default();
@@ -99,7 +99,7 @@ impl Task {
         plugin.gave_up(date, Failed { digests, version, stage, reason, example: None, at: now });
     }
 
-    /// Compiles a version that this process has not had.
+    /// Compiles a version that this process has not loaded yet.
     async fn load(&self, whom: &Identity, digests: Option<&Digests>) -> Result<PluginVersion, RolloutError> {
         let wrong = |why: String| RolloutError::Previous { name: whom.1.clone(), why };
         let component = match digests {
@@ -120,7 +120,7 @@ impl Task {
     }
 }
 
-/// For a candidate that the rules have moved to the end already.
+/// Builds the failure record for a candidate whose rollout has already ended.
 pub(crate) fn failed(candidate: &Candidate, reason: Reason) -> Failed {
     Failed {
         digests: candidate.digests.clone(),

@@ -1,4 +1,4 @@
-//! `/v3/admin/muster/backup`: everything durable as it is at this moment, in the format of `muster_raft::backup`.
+//! `/v3/admin/muster/backup`: streams a consistent backup in the format of `muster_raft::backup`.
 
 use super::V3;
 use muster_base::clock::Clock;
@@ -13,17 +13,14 @@ use muster_raft::backup::{BackUpError, Moment, Writer, Written};
 use muster_registry::rollout::Files;
 use tokio::sync::Semaphore;
 
-/// Backups that this process writes at the same time. Each has a thread, and what it reads keeps its place in the data
-/// file until it is done.
+/// Limits concurrent backups. Each holds a thread and keeps the pages that it reads from being reused.
 static AT_ONCE: Semaphore = Semaphore::const_new(2);
 
-/// What is backed up.
+/// Shared state of the backup route.
 pub(crate) struct Backup {
-    /// the durable rows
     pub(crate) store: Store,
-    /// the installed files of plugins
+    /// Installed plugin files.
     pub(crate) files: Files,
-    /// the time
     pub(crate) clock: Clock,
 }
 
@@ -31,19 +28,19 @@ pub(super) fn routes(table: &mut Routes<'_, Backup>) {
     table.read(V3, GET, "/v3/admin/muster/backup", later!(backup));
 }
 
-/// The answer begins when it is sure that nothing is missing that was acknowledged before the request.
+/// Starts the response after a read barrier, so the backup has every write acknowledged before the request.
 async fn backup(call: &Call<'_, Backup>) -> Outcome {
-    let busy = "two backups are being taken from this node already; try again when one of them is done";
+    let busy = "two backups are already running on this node; retry when one has finished";
     let permit = AT_ONCE.try_acquire().map_err(|_| ApiError::unavailable(&busy))?;
     let moment = call.app.store.hold(call.app.clock.date().0).await.map_err(|error| not_begun(&error))?;
     let (source, stream) = stream();
     let files = call.app.files.clone();
-    // It ends with the connection, and when the store is closed.
+    // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _permit = permit;
         match write(&moment, &files, source) {
-            Ok(Written { rows, bytes }) => tracing::info!(rows, bytes, "a backup was taken"),
-            Err(error) => tracing::warn!(error, "a backup was not finished"),
+            Ok(Written { rows, bytes }) => tracing::info!(rows, bytes, "backup completed"),
+            Err(error) => tracing::warn!(error, "backup failed"),
         }
     });
     Ok(reply::json_lines(stream))
@@ -60,7 +57,7 @@ fn write(moment: &Moment, files: &Files, mut source: Source) -> Result<Written, 
             .and_then(|written| source.finish().map(|()| written))
             .map_err(|error| error.to_string()),
         Err(why) => {
-            // Where nobody reads any more, nobody has to be told.
+            // The client may have gone.
             let _ = writer.fail(&why);
             Err(why)
         }

@@ -1,4 +1,4 @@
-//! What clients and tools ask of the console: enough for them to go on.
+//! The console routes that clients and tools use for health and version checks.
 
 use super::core::{self, Core};
 use http::StatusCode;
@@ -13,7 +13,6 @@ const V2: Family = Family::new(Version::V2, Dialect::Envelope).behind(Gate::Cons
 const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 const OPEN: Family = Family::new(Version::V1, Dialect::Rest);
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Routes<'_, Core>) {
     let text = V1.saying(Dialect::Text);
     table.open(text, GET, "/v1/console/health/liveness", Run::Now(|_| Ok(reply::text(StatusCode::OK, "OK"))));
@@ -38,7 +37,7 @@ fn readiness(call: &Call<'_, Core>) -> Outcome {
     })
 }
 
-/// What probes of deployments ask of Nacos's framework. Source: Spring Boot's health endpoint.
+/// Responds like Spring Boot's health endpoint.
 fn health(is_up: bool) -> Outcome {
     let (status, word) =
         if is_up { (StatusCode::OK, "UP") } else { (StatusCode::SERVICE_UNAVAILABLE, "DOWN") };

@@ -1,4 +1,4 @@
-//! `/v1/core`, `/v2/core` and `/v3/admin/core`: the member list and the state of this node. Connections: `loader`.
+//! `/v1/core`, `/v2/core` and `/v3/admin/core`: the member list and the state of this node.
 
 use super::{V1, V2, V3};
 use http::StatusCode;
@@ -16,21 +16,17 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What these routes, and those of the console, work on.
+/// Shared state of the core and console routes.
 pub(crate) struct Core {
-    /// the members
     pub(crate) members: Roster,
-    /// whether this node serves
     pub(crate) status: Arc<NodeStatus>,
-    /// the port that is shown to people
+    /// The advertised HTTP port.
     pub(crate) port: u16,
-    /// who may do what
     pub(crate) access: Access,
-    /// how long the history of configurations is kept
+    /// Retention of the configuration history.
     pub(crate) history_days: u64,
 }
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Routes<'_, Core>) {
     let path = |end: &str| format!("/v1/core/cluster/{end}");
     table.read(V1, GET, path("self"), Run::Now(|call| reply::rest(&own(call)?)));
@@ -60,7 +56,6 @@ pub(super) fn routes(table: &mut Routes<'_, Core>) {
     table.open(V3, GET, path("state/readiness"), Run::Now(readiness));
 }
 
-/// This node, in the state it computed of itself.
 fn own(call: &Call<'_, Core>) -> Result<Member, ApiError> {
     call.app.members.own().ok_or_else(|| ApiError::fault(&"the member list is empty"))
 }
@@ -79,7 +74,7 @@ fn simple_nodes(call: &Call<'_, Core>) -> Outcome {
     reply::rest(&up)
 }
 
-/// What a report must say of its sender.
+/// The required fields of a member report.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Report {
@@ -88,7 +83,7 @@ struct Report {
     address: Option<String>,
 }
 
-/// A member reports itself. A node on its own has nobody on its list to update; it answers with itself, as text.
+/// Validates a member report and returns this node as a JSON string. Muster's members do not use this route.
 fn report(call: &Call<'_, Core>) -> Outcome {
     let report: Report = serde_json::from_slice(call.body).unwrap_or_default();
     let blank = |text: &Option<String>| text.as_deref().is_none_or(|text| text.trim().is_empty());
@@ -122,14 +117,14 @@ fn node_list(call: &Call<'_, Core>) -> Outcome {
     reply::data(&call.app.members.members(wanted))
 }
 
-/// What this node is, in the words of Nacos's module states.
+/// Returns the node's state with the keys of Nacos's module states.
 pub(crate) fn state(call: &Call<'_, Core>) -> BTreeMap<&'static str, Value> {
     let standalone = call.app.members.len() <= 1;
     BTreeMap::from([
         ("version", json!(concat!("muster-", env!("CARGO_PKG_VERSION")))),
         ("standalone_mode", json!(if standalone { "standalone" } else { "cluster" })),
         ("startup_mode", json!(if standalone { "standalone" } else { "cluster" })),
-        // naming and configurations
+        // Null means both naming and configurations.
         ("function_mode", Value::Null),
         ("server_port", json!(call.app.port.to_string())),
         ("auth_enabled", json!(call.app.access.asks_clients().to_string())),

@@ -1,5 +1,5 @@
-//! `/v2/core/loader` and `/v3/admin/core/loader`: how many gRPC connections there are, and moving them.
-//! Source: Nacos `ServerLoaderController`, `ServerLoaderControllerV3`.
+//! `/v2/core/loader` and `/v3/admin/core/loader`: counts and rebalances gRPC connections. Source: Nacos
+//! `ServerLoaderController`, `ServerLoaderControllerV3`.
 
 use super::{V2, V3};
 use futures_util::future::join_all;
@@ -22,27 +22,21 @@ use serde_json::{Value, json};
 use std::future::ready;
 use std::sync::Arc;
 
-/// A node is overloaded when it has this much more than the average.
+/// A node is overloaded at this multiple of the average.
 const THRESHOLD: f64 = 1.1;
 
 /// Requests a member's [`MemberLoad`].
 const LOAD: Subject = Subject { name: "load", is_old: false };
-/// Makes a member carry out a list of [`Redirect`]s. It returns the number of clients that it asked to move.
+/// Makes a member execute a list of [`Redirect`]s. It returns the number of clients that it asked to move.
 const REDIRECT: Subject = Subject { name: "redirect-connections", is_old: false };
 
-/// What these routes work on.
+/// Shared state of the loader routes.
 pub(crate) struct Loader {
-    /// whose connections they are
     pub(crate) grpc: Arc<Server>,
-    /// whether the port of SDKs is open
     pub(crate) grpc_enabled: bool,
-    /// requests to the other members
     pub(crate) peers: Peers,
-    /// whether this node serves
     pub(crate) status: Arc<NodeStatus>,
-    /// how busy the machine is
     pub(crate) machine: Arc<Machine>,
-    /// the time
     pub(crate) clock: Clock,
 }
 
@@ -104,7 +98,7 @@ impl Loader {
         self.peers.ask(member, REDIRECT, &redirects).await
     }
 
-    /// Evens out the connections of the members that answer and are ready; returns those that did not answer.
+    /// Balances the connections of the ready members, and returns those that did not respond.
     async fn rebalance(&self, tolerance: f64) -> Vec<MissingMember> {
         let Aggregated { value: mut loads, mut missing } = self.loads().await;
         loads.retain(|load| load.value.ready);
@@ -124,7 +118,6 @@ impl Loader {
     }
 }
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Routes<'_, Loader>) {
     for (family, change, base) in [(V2, GET, "/v2/core/loader"), (V3, POST, "/v3/admin/core/loader")] {
         let path = |end: &str| format!("{base}/{end}");
@@ -136,7 +129,7 @@ pub(super) fn routes(table: &mut Routes<'_, Loader>) {
     }
 }
 
-/// v2 answers bare, v3 in its envelope.
+/// v2 has no envelope.
 fn object(call: &Call<'_, Loader>, value: &impl Serialize) -> Outcome {
     if call.version == Version::V2 { reply::json(value) } else { reply::data(value) }
 }
@@ -161,18 +154,19 @@ fn reload_current(call: &Call<'_, Loader>) -> Outcome {
         ApiError::refused(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a whole number, from 0")
     })?;
     let moved = call.app.grpc.reload(keep, redirect(call));
-    tracing::info!(keep, moved, "connections asked to go elsewhere");
+    tracing::info!(keep, moved, "asked connections to reconnect elsewhere");
     done(call, "success")
 }
 
 fn reload_client(call: &Call<'_, Loader>) -> Outcome {
     let id = call.params.required("connectionId")?;
     let found = call.app.grpc.reload_client(id, redirect(call));
-    tracing::info!(connection = id, found, "connection asked to go elsewhere");
+    tracing::info!(connection = id, found, "asked a connection to reconnect elsewhere");
     done(call, "success")
 }
 
-/// Evens out the connections (O-029). Fails if a member did not answer, although the others have been rebalanced.
+/// Balances the connections (O-029). Fails if a member did not respond, although the others have been
+/// rebalanced.
 async fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
     let factor: Option<f64> = call.params.get("loaderFactor").unwrap_or("0.1").trim().parse().ok();
     let Some(factor) = factor.filter(|factor| (0.0..1.0).contains(factor)) else {
@@ -183,7 +177,7 @@ async fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
     if missing.is_empty() {
         return done(call, "Ok");
     }
-    tracing::warn!(?missing, "rebalanced connections without the members that did not answer");
+    tracing::warn!(?missing, "rebalanced connections without the members that did not respond");
     if call.version == Version::V2 {
         return Ok(reply::text(StatusCode::OK, "Fail"));
     }
@@ -191,7 +185,7 @@ async fn smart_reload(call: &Call<'_, Loader>) -> Outcome {
     reply::result(StatusCode::OK, codes::SERVER_ERROR, text, &Aggregated { value: json!({}), missing })
 }
 
-/// The loads of all members that answer, with their totals (O-027).
+/// Returns the loads of the responding members and their totals (O-027).
 async fn cluster(call: &Call<'_, Loader>) -> Outcome {
     let Aggregated { value: loads, missing } = call.app.loads().await;
     let counts = || loads.iter().map(|load| u64::from(load.value.sdk_connections));

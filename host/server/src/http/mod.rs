@@ -1,4 +1,4 @@
-//! The HTTP front end of a node: all routes in one table, each with the state of its family.
+//! Assembles all HTTP routes of a node into one router.
 
 mod backup;
 mod console;
@@ -33,7 +33,7 @@ const V1: Family = Family::new(Version::V1, Dialect::Rest).behind(Gate::Admin, "
 const V2: Family = Family::new(Version::V2, Dialect::Envelope).behind(Gate::Admin, "/v3/admin/core/cluster");
 const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 
-/// What each family of routes works on.
+/// The shared state of each group of routes.
 pub(crate) struct Rooms {
     pub(crate) services: Arc<Services>,
     pub(crate) plugins: Arc<Plugins>,
@@ -48,7 +48,7 @@ pub(crate) struct Rooms {
     pub(crate) numbers: Arc<Numbers>,
 }
 
-/// All routes, asked no more often than `paces` lets them.
+/// Builds the router, with rate limits.
 pub(crate) fn router(rooms: &Rooms, paces: &Paces) -> Router {
     let mut table = Table::default();
     muster_registry::http::routes(&mut table, &rooms.services, &rooms.plugins, &rooms.lookup);

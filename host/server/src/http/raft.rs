@@ -1,5 +1,6 @@
-//! `/v1|v2/core/ops/raft` and `/v3/admin/core/ops/raft`: an operator's commands to the Raft group.
-//! Source: Nacos `CoreOpsController`, `JRaftOps`. `GET` of the last one is Muster's own: what Raft is doing here.
+//! `/v1|v2/core/ops/raft` and `/v3/admin/core/ops/raft`: operator commands for the Raft group. Source: Nacos
+//! `CoreOpsController`, `JRaftOps`. `GET` on the v3 path is Muster's own, and returns this node's Raft
+//! status.
 
 use super::{V1, V2, V3};
 use muster_protocols::http::Call;
@@ -11,10 +12,9 @@ use muster_raft::{Member, MembersError, Quarantined, RaftStatus, Store};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Commands in quarantine that are shown, without their text: `muster raft doctor` has all.
+/// Maximum number of quarantined commands in the status. `muster raft doctor` lists all, with their content.
 const SHOWN: usize = 100;
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Routes<'_, Store>) {
     let families = [(V1, "/v1/core/ops/raft"), (V2, "/v2/core/ops/raft"), (V3, "/v3/admin/core/ops/raft")];
     for (family, path) in families {
@@ -23,7 +23,6 @@ pub(super) fn routes(table: &mut Routes<'_, Store>) {
     table.read(V3, GET, families[2].1, later!(status));
 }
 
-/// What Raft is doing on this node.
 async fn status(call: &Call<'_, Store>) -> Outcome {
     let store = call.app;
     let corruption = store.corruption();
@@ -58,20 +57,20 @@ fn shown(status: &RaftStatus, group: Option<String>, quarantined: u64, kept: &[Q
     })
 }
 
-/// What is asked. `groupId` is accepted and not needed: one log holds what Nacos keeps in several.
+/// The request body. `groupId` is ignored, since Muster has one Raft group.
 #[derive(Deserialize)]
 struct Asked {
     command: String,
     #[serde(default)]
     value: String,
-    /// take a member out though no majority would be left
+    /// Remove a member even if no quorum would remain.
     #[serde(default)]
     force: bool,
 }
 
 async fn command(call: &Call<'_, Store>) -> Outcome {
     let asked: Asked = serde_json::from_slice(call.body)
-        .map_err(|error| ApiError::illegal(format!("the body is no JSON with a command: {error}")))?;
+        .map_err(|error| ApiError::illegal(format!("the body must be a JSON object with a command: {error}")))?;
     let store = call.app;
     match asked.command.as_str() {
         "removePeer" | "removePeers" => {
@@ -82,9 +81,9 @@ async fn command(call: &Call<'_, Store>) -> Outcome {
         "doSnapshot" => store.snapshot_now().await.map_err(|error| ApiError::fault(&error))?,
         "clearQuarantine" => {
             let cleared = store.clear_quarantine().await.map_err(|error| ApiError::internal(&error))?;
-            tracing::warn!(commands = cleared, "the quarantine of this node was cleared by an operator");
+            tracing::warn!(commands = cleared, "an operator cleared this node's quarantine");
         }
-        // A group changes one member at a time and elects whom it wants.
+        // Membership changes one member at a time, and the leader cannot be chosen.
         other @ ("transferLeader" | "restRaftCluster" | "changePeers" | "resetPeers") => {
             return Err(ApiError::illegal(format!(
                 "{other} is not available; stop the leader to have another elected"
@@ -92,7 +91,7 @@ async fn command(call: &Call<'_, Store>) -> Outcome {
         }
         other => {
             let text = format!(
-                "'{other}' is no command; there are removePeer, removePeers, doSnapshot and clearQuarantine"
+                "unknown command '{other}'; use removePeer, removePeers, doSnapshot or clearQuarantine"
             );
             return Err(ApiError::illegal(text));
         }
@@ -100,7 +99,7 @@ async fn command(call: &Call<'_, Store>) -> Outcome {
     if call.version == Version::V1 { reply::rest(&Value::Null) } else { reply::data(&Value::Null) }
 }
 
-/// Takes members out, one after the other: each named by its address or its id. Returns how many vote afterwards.
+/// Removes members by address or id, one at a time. Returns the remaining number of voters.
 async fn remove(store: &Store, asked: &Asked) -> Result<usize, ApiError> {
     let known = store.status().members;
     let ids: Vec<u64> =
@@ -111,10 +110,10 @@ async fn remove(store: &Store, asked: &Asked) -> Result<usize, ApiError> {
             MembersError::NotLeader { leader: Some(leader) } => {
                 let leader = known.iter().find(|member| member.id == *leader);
                 let at = leader.map_or("another member", |member| member.address.as_str());
-                ApiError::illegal(format!("this node does not lead the group, {at} does: ask that one"))
+                ApiError::illegal(format!("this node is not the leader; send the request to {at}"))
             }
             MembersError::NoMajority { .. } => {
-                ApiError::illegal(format!("{error}; or say it again with \"force\": true"))
+                ApiError::illegal(format!("{error}; or repeat the request with \"force\": true"))
             }
             MembersError::Unknown { .. } | MembersError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())
@@ -128,13 +127,13 @@ async fn remove(store: &Store, asked: &Asked) -> Result<usize, ApiError> {
             member = id,
             voters = left,
             majority = left / 2 + 1,
-            "taken out of the raft group by an operator"
+            "an operator removed a member from the Raft group"
         );
     }
     Ok(left)
 }
 
-/// The one member that is called so.
+/// Resolves an address or id to exactly one member.
 fn named(known: &[Member], name: &str) -> Result<u64, ApiError> {
     let called: Vec<&Member> =
         known.iter().filter(|member| member.address == name || member.id.to_string() == name).collect();
@@ -147,7 +146,7 @@ fn named(known: &[Member], name: &str) -> Result<u64, ApiError> {
         several => {
             let ids: Vec<String> = several.iter().map(|one| one.id.to_string()).collect();
             Err(ApiError::illegal(format!(
-                "'{name}' is the address of several members: say which by its id, {}",
+                "several members have the address '{name}'; use the id {}",
                 ids.join(" or ")
             )))
         }

@@ -1,4 +1,4 @@
-//! `/v3/admin/muster`: what Nacos has no words for.
+//! `/v3/admin/muster/status`: the status of this node or of all members.
 
 use super::V3;
 use crate::overview::{Overview, STATUS};
@@ -11,16 +11,14 @@ use muster_protocols::later;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Time for the answer of another member.
+/// Timeout of a request to another member.
 const MEMBER_MOST: Duration = Duration::from_secs(3);
 
-/// What these routes work on.
+/// Shared state of the status route.
 pub(crate) struct Cluster {
-    /// how this node is doing
     pub(crate) overview: Overview,
-    /// the members
     pub(crate) members: Roster,
-    /// connections to them; none for a node that is alone
+    /// `None` on a standalone node.
     pub(crate) links: Option<Links>,
 }
 
@@ -28,7 +26,7 @@ pub(super) fn routes(table: &mut Routes<'_, Cluster>) {
     table.read(V3, GET, "/v3/admin/muster/status", later!(status));
 }
 
-/// How this node is doing; with `scope=cluster` every member of the list, this node first.
+/// Returns this node's status, or with `scope=cluster` that of every member, this node first.
 async fn status(call: &Call<'_, Cluster>) -> Outcome {
     match call.params.or("scope", "node") {
         "node" => reply::data(&call.app.overview.shown().await),

@@ -1,5 +1,5 @@
-//! What this node does not have: the answer of a node that lacks it, instead of a "not found" that clients take
-//! for a bug of theirs.
+//! Responses for requests without a route. Nacos APIs that Muster lacks get 501, so that clients do not take
+//! them for a wrong path.
 
 use http::request::Parts;
 use http::{Method, StatusCode};
@@ -40,7 +40,7 @@ const LACKING: &[(&str, &str)] = &[
     ("/v3/admin/ns/ops/log", LOG_LEVELS),
 ];
 
-/// The answer to a path that no route has, or only for other methods.
+/// Responds to a path that has no route, or none for this method.
 pub(crate) fn otherwise(head: &Parts, path: &str, other_method: Option<Dialect>) -> Reply {
     if let Some(dialect) = other_method.filter(|_| !path.starts_with(V1_NAMING)) {
         let text = format!("Request method '{}' is not supported", head.method);

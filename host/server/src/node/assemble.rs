@@ -1,4 +1,4 @@
-//! The steps of a start: what can be opened before anything runs, then the parts that run, each started by one function.
+//! Startup: first opens the node's resources, then starts its components.
 
 use super::data_dir::{DATA, DataDir};
 use super::error::StartError;
@@ -22,7 +22,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Hands on what changed to whom it concerns.
+/// Passes committed changes to the configuration index and the accounts.
 struct Followers {
     configs: Arc<Index>,
     known: Arc<Known>,
@@ -37,7 +37,7 @@ impl Follow for Followers {
     }
 }
 
-/// What is open before anything runs.
+/// The resources that are opened before any task runs.
 pub(super) struct Opened {
     began: Instant,
     data_dir: DataDir,
@@ -46,16 +46,16 @@ pub(super) struct Opened {
     http: Taken,
     grpc: Option<GrpcPorts>,
     tls: PortsTls,
-    /// where other members connect to, the key, and the connections; none for a node that is alone
+    /// The member port, shared key and connections; `None` on a standalone node.
     cluster: Option<(Taken, Psk, Links)>,
-    /// how others reach this node
+    /// The advertised host.
     host: String,
     plugins: parts::LoadedPlugins,
-    /// what there is of configurations; follows the store from its first row on
+    /// Index of configurations; follows the store from its first row.
     configs: Arc<Index>,
-    /// the same of users and their rights
+    /// Users and permissions; follows the store likewise.
     known: Arc<Known>,
-    /// whether there were no durable data before this start
+    /// Whether the data directory was empty.
     is_new: bool,
     pub(super) store: Store,
     requests: Requests,
@@ -63,13 +63,14 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    /// Takes the data directory and the ports, then opens plugins and store side by side. Answers the rows, too.
+    /// Locks the data directory, binds the ports, and opens plugins and store concurrently. Also returns the
+    /// initial rows.
     pub(super) async fn open(settings: &Settings) -> Result<(Self, InitialRows), StartError> {
         let began = Instant::now();
         let data_dir = DataDir::open(&settings.node.data_dir)?;
         let is_new = data_dir.is_new();
         if is_new {
-            tracing::info!(data_dir = %settings.node.data_dir.display(), "there are no durable data yet: this node starts without");
+            tracing::info!(data_dir = %settings.node.data_dir.display(), "no durable data found; starting empty");
         }
         let ready = ReadyFile::new(data_dir.file("muster.ready"))?;
         let secrets = Secrets::load(&settings.secrets)?.granting(settings.plugins.granted_secrets());
@@ -90,20 +91,20 @@ impl Opened {
         let (configs, known) = (Arc::new(Index::default()), Arc::new(Known::default()));
         let followers = Followers { configs: configs.clone(), known: known.clone() };
         let feed = Feed { naming: committed, configurations: Some(Arc::new(followers)) };
-        // The store first: its file is read on another thread while the plugin host is made on this one.
+        // Poll the store first: its file is read on another thread while this one creates the plugin host.
         let (opened, plugins) =
             tokio::join!(Store::open_on(transport, options, feed), parts::load_plugins(settings));
         let (store, rows) = opened?;
         let alone = settings.node.id.map_or(1, NonZeroU64::get);
         if cluster.is_none() && store.node_id() != alone && store.has_others().await {
-            // The first error is the one that counts.
+            // Report the first error.
             let _ = store.shutdown().await;
             return Err(StartError::OfMember { path: settings.node.data_dir.clone() });
         }
         let plugins = match plugins {
             Ok(loaded) => loaded,
             Err(error) => {
-                // The first error is the one that counts.
+                // Report the first error.
                 let _ = store.shutdown().await;
                 return Err(error);
             }
@@ -130,7 +131,7 @@ impl Opened {
         Ok((opened, rows))
     }
 
-    /// Starts the registry, takes this node's place among the members, and opens the ports.
+    /// Starts the registry, joins the cluster and starts listening.
     pub(super) async fn serve(
         self,
         settings: &Settings,
@@ -176,7 +177,7 @@ impl Opened {
         let hub = members::join(&node, &registry, &configs, &overview, cluster).await?;
 
         access.settled().await;
-        // the loop has read the rows by now, and nobody is to get a list that all members want narrowed
+        // Apply the stored filter bindings before any list is served.
         let _ = registry.naming.step(|_, _| ()).await;
         registry.binder.follow().await;
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;

@@ -1,13 +1,13 @@
-//! The data directory: one node at a time, or some who only read.
+//! The data directory, locked by one node or shared by offline readers.
 
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// The log and the rows.
+/// Name of the file with the Raft log and the rows.
 pub const DATA: &str = "muster.redb";
-/// The file that is locked.
+/// Name of the lock file.
 pub const LOCK: &str = "muster.lock";
 /// Permission bits of the group and of other users.
 const GROUP_AND_OTHERS: u32 = 0o077;
@@ -17,30 +17,30 @@ const STICKY: u32 = 0o1000;
 /// Why the data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// Another process has it.
+    /// Another process holds the lock.
     #[error(
         "node.data-dir {}: another Muster node uses it{}; stop that one, or give this one a directory of its own",
         path.display(),
         pid.as_ref().map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
     Taken {
-        /// the directory
+        /// The directory.
         path: PathBuf,
-        /// the other process, as far as it said
+        /// The other process, if it wrote its id.
         pid: Option<String>,
     },
-    /// It cannot be made or written to.
+    /// It cannot be created or written to.
     #[error("node.data-dir {}: {source}", path.display())]
     Unusable {
-        /// the directory or the file in it
+        /// The directory or the file in it.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
 }
 
-/// The data directory, ours until this is dropped.
+/// The data directory, locked exclusively until this is dropped.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -48,7 +48,7 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Makes the directory where it is missing, and takes it. Blocks for as long as the disk does.
+    /// Creates the directory if needed and locks it. This blocks.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         create(path).map_err(unusable)?;
@@ -62,28 +62,27 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), lock })
     }
 
-    /// A file in it.
+    /// Returns the path of a file in the directory.
     pub(super) fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Whether nothing durable was ever written here. An empty file is what a crash leaves that comes before the first
-    /// write.
+    /// Returns whether nothing durable was ever written. A crash before the first write leaves an empty file.
     pub(super) fn is_new(&self) -> bool {
         fs::metadata(self.file(DATA)).map_or(true, |found| found.len() == 0)
     }
 }
 
-/// The data directory of a node that does not run, for somebody who only reads: it may be on a mount, or belong to a user,
-/// that does not let it be written to. No node starts on it until this is dropped.
+/// A shared lock on the data directory of a stopped node, which need not be writable. No node starts until
+/// this is dropped.
 #[derive(Debug)]
 pub struct ReadDir {
-    /// none where no node has ever locked it; the data file has a lock of its own
+    /// `None` if there is no lock file; the data file has its own lock.
     _lock: Option<File>,
 }
 
 impl ReadDir {
-    /// Holds it. Nothing is created.
+    /// Takes the shared lock without creating anything.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let unusable = |source| DataDirError::Unusable { path: path.to_owned(), source };
         let file = path.join(LOCK);
@@ -102,8 +101,7 @@ impl ReadDir {
     }
 }
 
-/// Makes a directory with its parents, all of them on the disk: a new one is only there for good when the one that it is in
-/// says so.
+/// Creates a directory and its parents, syncing each parent so that they survive a crash.
 fn create(path: &Path) -> io::Result<()> {
     let parent =
         path.parent().map(|parent| if parent.as_os_str().is_empty() { Path::new(".") } else { parent });
@@ -117,7 +115,7 @@ fn create(path: &Path) -> io::Result<()> {
     }
     match parent.map(File::open) {
         Some(Ok(parent)) => parent.sync_all(),
-        // One may write where one may not read; then it is left to the system when.
+        // A parent may be writable but not readable, and then cannot be synced.
         Some(Err(error)) if error.kind() != ErrorKind::PermissionDenied => Err(error),
         Some(Err(_)) | None => Ok(()),
     }
@@ -155,7 +153,7 @@ fn restrict(path: &Path) -> io::Result<bool> {
     fs::set_permissions(path, Permissions::from_mode(mode & !GROUP_AND_OTHERS)).map(|()| true)
 }
 
-/// Takes the lock, or says who has it.
+/// Takes the lock, or reports which process holds it.
 fn taken(
     path: &Path,
     lock: &mut File,
@@ -174,7 +172,6 @@ fn taken(
     }
 }
 
-/// Writes who has it.
 fn sign(lock: &mut File) -> io::Result<()> {
     lock.set_len(0)?;
     lock.write_all(format!("{}\n", std::process::id()).as_bytes())
@@ -182,7 +179,7 @@ fn sign(lock: &mut File) -> io::Result<()> {
 
 impl Drop for DataDir {
     fn drop(&mut self) {
-        // Closing the file frees it as well.
+        // Closing the file also releases the lock.
         let _ = self.lock.unlock();
     }
 }

@@ -1,4 +1,4 @@
-//! What the node says of its durable data, kept up to date from what the store knows.
+//! Derives the node's readiness conditions from the state of the store.
 
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Says what is so now, and goes on saying it.
+/// Updates the status now, and spawns a task that keeps it up to date.
 pub(super) fn tell(tasks: &Tasks, store: Store, status: Arc<NodeStatus>) {
     say(&store, &status);
     tasks.spawn("durable data", |stop| async move {
@@ -24,9 +24,8 @@ pub(super) fn tell(tasks: &Tasks, store: Store, status: Arc<NodeStatus>) {
     });
 }
 
-/// Says what is so now.
 pub(super) fn say(store: &Store, status: &NodeStatus) {
-    // In this order: data that are current are loaded.
+    // Read in this order, because current data is always loaded.
     let behind = behind(&store.standing().borrow());
     let unloaded = store.check_loaded().err().map(|error| error.to_string());
     match &unloaded {
@@ -43,7 +42,7 @@ pub(super) fn say(store: &Store, status: &NodeStatus) {
     }
 }
 
-/// Why nothing can be written, for operators: what a client is refused with does not say who is missing.
+/// Explains to operators why writes fail, with more detail than clients get.
 fn unwritable(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option<String> {
     let voters = raft.members.iter().filter(|member| member.voter).count();
     match (refusal, raft.role) {
@@ -59,16 +58,16 @@ fn unwritable(refusal: Option<ProposeError>, raft: &RaftStatus) -> Option<String
     }
 }
 
-/// Why the durable data of this node cannot be relied on.
+/// Returns why this node's durable data is not up to date.
 fn behind(standing: &Standing) -> Option<String> {
     match standing {
         Standing::Current => None,
         Standing::Outside => Some(
-            "this node belongs to no group of members yet: the group is founded when all members of the list reach each \
-             other (see `muster raft status`, and cluster.secret on each)"
+            "this node belongs to no group yet: the Raft group is bootstrapped once all listed \
+             members reach each other (see `muster raft status`, and cluster.secret on each)"
                 .into(),
         ),
-        Standing::Joining => Some("this node does not have all that its group has committed yet".into()),
+        Standing::Joining => Some("this node has not caught up with its group yet".into()),
         Standing::Refused(refusal) => Some(refusal.to_string()),
     }
 }

@@ -1,4 +1,4 @@
-//! Why a node does not start, and why it ends.
+//! Startup and runtime errors of a node.
 
 use super::data_dir::DataDirError;
 use muster_access::PasswordError;
@@ -18,25 +18,27 @@ use std::path::PathBuf;
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The data directory is not ours to use.
+    /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// A secret is not there.
+    /// A secret is missing.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// A plugin is not as it should be.
+    /// A plugin cannot be loaded.
     #[error(transparent)]
     Plugins(#[from] PluginsError),
-    /// The durable rows cannot be opened.
+    /// The store cannot be opened.
     #[error("store: {0}")]
     Store(#[from] OpenError),
-    /// A node alone on the data of a member.
+    /// A standalone node was started on the data of a cluster member.
     #[error(
-        "node.data-dir {}: these are the data of a member of a cluster, and this node is alone: give it cluster.secret and the lookup of that cluster, or a directory of its own. Where the other members are gone for good, `muster raft          recover` makes it a node alone",
+        "node.data-dir {}: this is the data of a member of a cluster, but the node is standalone. \
+         Set cluster.secret and the lookup of that cluster, or use another directory. If the other \
+         members are permanently lost, run `muster raft recover`",
         path.display()
     )]
     OfMember {
-        /// the directory
+        /// The directory.
         path: PathBuf,
     },
     /// A push filter cannot be used.
@@ -45,52 +47,52 @@ pub enum StartError {
     /// The files for TLS cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The shared secret protects nothing.
+    /// The cluster secret is too weak.
     #[error(transparent)]
     ClusterSecret(#[from] WeakSecret),
-    /// The password of the first administrator cannot be one.
+    /// The bootstrap password is not acceptable.
     #[error("access.bootstrap-password: {0}")]
     FirstPassword(#[from] PasswordError),
-    /// A limit for something that nobody can ask.
-    #[error("limits.apis.{api:?}: there is no such API{}; `muster access rights` lists them", .near.as_ref().map_or_else(String::new, |near| format!("; did you mean {near:?}?")))]
+    /// A rate limit names an unknown API.
+    #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` lists them", .near.as_ref().map_or_else(String::new, |near| format!("; did you mean {near:?}?")))]
     UnknownApi {
-        /// what the settings name
+        /// The configured name.
         api: String,
-        /// what may have been meant
+        /// A similar valid name.
         near: Option<String>,
     },
-    /// Several members, and nothing by which they could trust each other.
+    /// There are several members but no cluster secret.
     #[error(
         "lookup.type {lookup:?} names other members, but there is no cluster.secret: give all members the same one, or \
          write lookup.type = \"standalone\""
     )]
     NoClusterSecret {
-        /// the lookup
+        /// The lookup.
         lookup: String,
     },
-    /// The other members' part did not start.
+    /// Joining the cluster failed.
     #[error("cluster: {0}")]
     Cluster(HubError),
-    /// Nobody says who the members are.
+    /// The member lookup failed.
     #[error(transparent)]
     Lookup(#[from] LookupError),
-    /// A port cannot be had.
+    /// A port cannot be bound.
     #[error("{key} {address}: {source}{}", hint(source))]
     Bind {
-        /// the setting
+        /// The setting.
         key: &'static str,
-        /// its value
+        /// Its value.
         address: SocketAddr,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
     /// A file of the data directory cannot be written.
     #[error("{}: {source}", path.display())]
     File {
-        /// the file
+        /// The file.
         path: PathBuf,
-        /// why
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -101,7 +103,7 @@ impl StartError {
         Self::Bind { key, address, source }
     }
 
-    /// Whether the settings have to be changed; otherwise the same settings may do at another time.
+    /// Returns whether the settings must be changed; otherwise a retry may succeed.
     pub fn is_of_settings(&self) -> bool {
         match self {
             Self::Secret(_)
@@ -132,16 +134,16 @@ fn hint(error: &io::Error) -> &'static str {
     }
 }
 
-/// Why a node ended that nobody told to, or how its end went wrong.
+/// Why a node stopped unexpectedly, or why its shutdown failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// A task failed.
     #[error(transparent)]
     Task(#[from] Failed),
-    /// Something was still going on when the grace was over.
+    /// Tasks were still running when the shutdown timeout passed.
     #[error(transparent)]
     Unfinished(#[from] Unfinished),
-    /// The store did not close well. What was acknowledged is safe.
+    /// The store did not close cleanly. Acknowledged writes are safe.
     #[error("store: {0}")]
     Store(#[from] ShutdownError),
 }

@@ -1,4 +1,4 @@
-//! The HTTP front end of a node: every family of routes with what it works on.
+//! Builds the HTTP front end from the node's components.
 
 use super::parts::{self, Common};
 use super::registry::Registry;

@@ -1,14 +1,14 @@
-//! How often one address may ask, as the settings say.
+//! Builds the rate limits from the settings.
 
 use super::error::StartError;
 use crate::rights::{Api, apis};
 use muster_protocols::pace::Paces;
 use muster_settings::{Settings, nearest};
 
-/// The limits of `[limits]`.
+/// Returns the rate limits of `[limits]`.
 ///
 /// # Errors
-/// A limit is for something that nobody can ask.
+/// Fails if a limit names an unknown API.
 pub fn paces(settings: &Settings) -> Result<Paces, StartError> {
     let limits = &settings.limits;
     let known = known();
@@ -24,10 +24,10 @@ pub fn paces(settings: &Settings) -> Result<Paces, StartError> {
     Ok(Paces::new(limits.client, &limits.apis))
 }
 
-/// The names that a limit can have: `METHOD /path` and the path alone, or the type of a gRPC request, twice.
+/// Returns the two names of each API: `METHOD /path` and `/path`, or the gRPC request type twice.
 fn known() -> Vec<(String, &'static str)> {
     let name = |api: Api| match api.asked {
-        // whether anybody is there may be asked at any time: SDKs would leave
+        // Liveness requests cannot be limited, or SDKs would disconnect.
         "gRPC" if api.right == "open" => None,
         "gRPC" => Some((api.what.to_owned(), api.what)),
         method => Some((format!("{method} {}", api.what), api.what)),

@@ -1,4 +1,4 @@
-//! Takes a node's place among the members.
+//! Joins the cluster.
 
 use super::error::StartError;
 use super::parts::Common;
@@ -16,7 +16,7 @@ use muster_registry::shutdown;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-/// Connects to the others and waits until this node knows what they know; nothing for a node that is alone.
+/// Connects to the other members and waits until this node has caught up. Does nothing on a standalone node.
 pub(super) async fn join(
     node: &Common<'_>,
     registry: &Registry,
@@ -45,7 +45,7 @@ pub(super) async fn join(
     Ok(Some(hub))
 }
 
-/// What this node answers other members.
+/// Registers the handlers for requests from other members.
 fn answers(node: &Common<'_>, registry: &Registry, configs: &Configs, overview: Overview) -> Answers {
     let mut answers = Answers::default();
     muster_registry::http::member_requests(&mut answers, &registry.services);

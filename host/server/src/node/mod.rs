@@ -1,7 +1,7 @@
-//! One node: settings in, a running process out. Assembles the parts, runs until told to stop, drains.
+//! The lifecycle of a node: start, run and graceful shutdown.
 //!
-//! Start: data directory, ports taken, plugins and store side by side, naming loop, members, ports open, ready.
-//! The end follows the data: no new connections, requests finish, the loop ends, pushes leave, the store closes.
+//! Startup order: data directory, ports, plugins and store, naming loop, cluster, listeners. Shutdown follows
+//! the data: connections, requests, naming loop, pushes, store.
 
 mod assemble;
 mod data_dir;
@@ -34,15 +34,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Connections that wait to be accepted.
 const BACKLOG: u32 = 1_024;
-/// Share of the grace that open requests get, and after which their connections are cut off; the rest is for
-/// what follows.
+/// Shares of the shutdown timeout after which requests, and then their connections, are aborted.
 const REQUESTS_SHARE: f64 = 0.7;
 const FRONT_SHARE: f64 = 0.8;
-/// What of it the last lists may take to be written, before connections are cut off and take theirs with them.
+/// Share of the shutdown timeout for writing the last-known instances, before connections are closed.
 const REMEMBER_SHARE: f64 = 0.1;
-/// Time that the store has to close, even when all before it took the whole grace.
+/// Minimum time for the store to close, even if the shutdown timeout has passed.
 const STORE_LEAST: Duration = Duration::from_secs(1);
 
 /// A node that is ready.
@@ -57,31 +55,31 @@ pub struct Node {
     udp: SocketAddr,
     tls: PortsTls,
     secrets: Secrets,
-    /// freed last
+    /// Dropped last.
     data_dir: DataDir,
 }
 
-/// The TLS of both ports.
+/// The TLS configurations of both ports.
 #[derive(Clone, Debug)]
 pub struct PortsTls {
-    /// of `http.bind`
+    /// For `http.bind`.
     pub http: CurrentTls,
-    /// of `grpc.bind`
+    /// For `grpc.bind`.
     pub grpc: CurrentTls,
 }
 
-/// Tasks by when they are stopped.
+/// Groups of tasks, in shutdown order.
 #[derive(Clone)]
 struct Stages {
-    /// what is remembered for the next start, while connections are still there
+    /// Writes the last-known instances while connections are still open.
     remember: Tasks,
-    /// the accept loop and all connections
+    /// The accept loop and all connections.
     front: Tasks,
-    /// checks, durable writes of the rules, lookups, the clock
+    /// Health checks, proposals, lookups and the clock.
     work: Tasks,
-    /// the naming loop
+    /// The naming loop.
     naming: Tasks,
-    /// pushes
+    /// Pushes.
     push: Tasks,
 }
 
@@ -97,10 +95,10 @@ impl Stages {
         }
     }
 
-    /// Ends all tasks where they are.
+    /// Aborts all tasks.
     async fn cut_off(&self) {
         for stage in [&self.remember, &self.front, &self.work, &self.naming, &self.push] {
-            // A start that failed has nothing to lose.
+            // A failed start has nothing to flush.
             let _ = stage.drain(Instant::now()).await;
         }
     }
@@ -113,10 +111,10 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Starts a node. When this answers, it serves.
+    /// Starts a node, and returns once it is serving.
     ///
     /// # Errors
-    /// [`StartError`]; the store is closed and no task keeps running then.
+    /// After a [`StartError`], the store is closed and no task is running.
     pub async fn start(settings: &Settings) -> Result<Self, StartError> {
         let stages = Stages::new();
         let (opened, rows) = Opened::open(settings).await?;
@@ -125,7 +123,7 @@ impl Node {
         if started.is_err() {
             store.disconnects();
             stages.cut_off().await;
-            // The first error is the one that counts.
+            // Report the first error.
             let _ = store.shutdown().await;
         }
         started
@@ -136,33 +134,30 @@ impl Node {
         &self.line
     }
 
-    /// Where the HTTP APIs are.
+    /// Returns the HTTP address.
     pub fn http(&self) -> SocketAddr {
         self.http
     }
 
-    /// Where pushes leave from.
+    /// Returns the source address of UDP pushes.
     pub fn udp(&self) -> SocketAddr {
         self.udp
     }
 
-    /// The TLS of the ports, for certificates that are renewed while the node runs.
+    /// Returns the TLS configurations, for reloading certificates.
     pub fn tls(&self) -> PortsTls {
         self.tls.clone()
     }
 
-    /// What plugins are told by name, for secrets that change while the node runs.
+    /// Returns the secrets, for reloading them.
     pub fn secrets(&self) -> Secrets {
         self.secrets.clone()
     }
 
-    /// Runs until `stop` or until a task fails, then drains.
-    ///
-    /// # Errors
-    /// [`RunError`].
+    /// Runs until `stop` resolves or a task fails, then shuts down gracefully.
     pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         tokio::select! {
-            () = stop => tracing::info!(grace = ?self.grace, "told to stop"),
+            () = stop => tracing::info!(grace = ?self.grace, "shutting down"),
             () = self.stages.front.failed() => {}
         }
         let stages_failed = self.stages.front.clone();
@@ -177,14 +172,14 @@ impl Node {
         let began = Instant::now();
         let deadline = began + self.grace;
         self.ready.remove();
-        // Clients that wait for changes are to wait elsewhere.
+        // End long polls, so that clients move to other members.
         self.configs.index().close();
         let stages = &self.stages;
         if let Err(unfinished) = stages.remember.drain(began + self.grace.mul_f64(REMEMBER_SHARE)).await {
-            tracing::warn!(%unfinished, "the lists of this moment were not written down");
+            tracing::warn!(%unfinished, "last-known instances were not written in time");
         }
         let requests = stages.front.drain(began + self.grace.mul_f64(FRONT_SHARE)).await;
-        // while there are connections to the other members
+        // Transfer leadership while the other members are still connected.
         self.store.hand_over().await;
         self.store.disconnects();
         let ends = [
@@ -200,8 +195,8 @@ impl Node {
         }
         match closed {
             Ok(closed) => closed?,
-            // What was acknowledged is on disk already.
-            Err(_) => tracing::warn!("the store was still closing when the grace was over"),
+            // Acknowledged writes are already on disk.
+            Err(_) => tracing::warn!("the store did not close within the shutdown timeout"),
         }
         tracing::info!(after = ?began.elapsed(), "stopped");
         drop(self.data_dir);

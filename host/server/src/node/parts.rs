@@ -1,4 +1,4 @@
-//! The parts of a node, each made from the settings.
+//! Builds the components of a node from its settings.
 
 use super::data_dir::{DATA, DataDir};
 use super::error::StartError;
@@ -33,18 +33,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-/// Whether this node may have other members beside it.
 pub(super) fn is_clustered(settings: &Settings) -> bool {
     settings.is_clustered()
 }
 
-/// The key to the other members; none for a node that is alone.
+/// Returns the key shared by the members; `None` on a standalone node.
 pub fn member_key(settings: &Settings, secrets: &Secrets) -> Result<Option<Psk>, StartError> {
     let secret = settings.cluster.secret.as_ref().filter(|_| is_clustered(settings));
     secret.map(|secret| Ok(Psk::new(&secrets.follow(secret)?)?)).transpose()
 }
 
-/// What every part of a start is given.
+/// Shared inputs of the startup steps.
 pub(super) struct Common<'a> {
     pub(super) settings: &'a Settings,
     pub(super) stages: &'a Stages,
@@ -53,23 +52,21 @@ pub(super) struct Common<'a> {
     pub(super) status: Arc<NodeStatus>,
     pub(super) store: Store,
     pub(super) secrets: Secrets,
-    /// who may do what
     pub(super) access: Access,
-    /// how often one address may ask
     pub(super) paces: Paces,
-    /// connections to the other members; none for a node that is alone
+    /// Connections to the other members; `None` on a standalone node.
     pub(super) links: Option<Links>,
-    /// how others reach this node
+    /// The advertised host.
     pub(super) host: String,
     pub(super) port: u16,
 }
 
-/// TLS of the gRPC port; none when it is off.
+/// Loads the TLS configuration of the gRPC port, if enabled.
 pub fn grpc_tls(settings: &Settings) -> Result<Option<Tls>, StartError> {
     port_tls("grpc.tls", &settings.grpc.tls, &["h2"])
 }
 
-/// TLS of the HTTP port; none when it is off.
+/// Loads the TLS configuration of the HTTP port, if enabled.
 pub fn http_tls(settings: &Settings) -> Result<Option<Tls>, StartError> {
     port_tls("http.tls", &settings.http.tls, &["h2", "http/1.1"])
 }
@@ -92,7 +89,6 @@ fn port_tls(
     Ok(tls.enabled.then(|| Tls::load(&files)).transpose()?)
 }
 
-/// Who may do what, over the rows that `known` follows.
 pub(super) fn access(
     settings: &Settings,
     secrets: &Secrets,
@@ -113,7 +109,7 @@ pub(super) fn access(
         .map_err(|source| StartError::File { path: folder.join(muster_access::files::COMMAND_LINE), source })
 }
 
-/// The password of an administrator who is there from the start; none where there is none in the settings.
+/// Returns the validated password of the initial administrator, if one is configured.
 pub fn first_password(settings: &Settings, secrets: &Secrets) -> Result<Option<Secret>, StartError> {
     let Some(password) = &settings.access.first_password else { return Ok(None) };
     let password = secrets.follow(password)?;
@@ -121,7 +117,7 @@ pub fn first_password(settings: &Settings, secrets: &Secrets) -> Result<Option<S
     Ok(Some(password))
 }
 
-/// What this node can do that clients ask for. Source: Nacos `AbilityKey`.
+/// Capabilities announced to clients. Source: Nacos `AbilityKey`.
 const ABILITIES: &[&str] = &["supportPersistentInstanceByGrpc", "fuzzyWatch"];
 
 pub(super) fn grpc_options(settings: &Settings) -> grpc::Options {
@@ -161,15 +157,14 @@ pub(super) async fn bind_udp(settings: &Settings, options: UdpOptions) -> Result
     bound.map_err(|source| StartError::Bind { key: "udp.bind", address, source })
 }
 
-/// The address by which others reach a node that listens on `bind`.
+/// Returns the address to advertise for a node that listens on `bind`.
 pub(super) fn own_address(bind: IpAddr) -> IpAddr {
     reachable_address(bind, outward)
 }
 
-/// `bind`, but when that is all interfaces: the address that leads outside, and of IPv6 only where there is no IPv4.
-/// `outward` says from which address a packet to a place would leave.
+/// Returns `bind`, or for a wildcard the source address of the default route, preferring IPv4.
 fn reachable_address(bind: IpAddr, outward: impl Fn(IpAddr) -> io::Result<IpAddr>) -> IpAddr {
-    // reserved for documentation: somewhere outside
+    // Documentation addresses, which take the default route.
     let v4 = Ipv4Addr::new(192, 0, 2, 1).into();
     let v6 = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into();
     let found = match bind {
@@ -180,7 +175,7 @@ fn reachable_address(bind: IpAddr, outward: impl Fn(IpAddr) -> io::Result<IpAddr
     found.unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
-/// No packet leaves: connecting a UDP socket only picks a route.
+/// Sends no packet: connecting a UDP socket only selects a route.
 fn outward(place: IpAddr) -> io::Result<IpAddr> {
     let any: IpAddr =
         if place.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -191,13 +186,13 @@ fn outward(place: IpAddr) -> io::Result<IpAddr> {
 
 pub(super) fn raft_options(settings: &Settings, data_dir: &DataDir, host: &str, port: u16) -> RaftOptions {
     let clustered = is_clustered(settings);
-    // A member's id is drawn once, or is the one it had when it was alone. That of a node alone is the one that its
-    // settings say, else that of its data: another one than 1 where they came out of a backup, or out of a cluster.
+    // A member's id is generated once, or is the one that it had standalone. A standalone node uses the
+    // configured id, else the stored one, which need not be 1 after a restore or recovery.
     let alone = || settings.node.id.map(NonZeroU64::get).or_else(|| data_dir.is_new().then_some(1));
     RaftOptions {
         path: data_dir.file(DATA),
         node_id: if clustered { None } else { alone() },
-        // Who founds a group of members is for them to agree on.
+        // Members bootstrap their group together.
         bootstrap: !clustered,
         address: muster_cluster::raft_address(host, port),
         snapshot_after: settings.raft.snapshot_after.get(),
@@ -205,7 +200,7 @@ pub(super) fn raft_options(settings: &Settings, data_dir: &DataDir, host: &str, 
     }
 }
 
-/// Starts the plugin host and loads all plugins: the bundled ones, those of the folder, those that were installed.
+/// Starts the plugin host and loads the bundled, directory and installed plugins.
 pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, StartError> {
     let host = PluginHost::new(plugins::host_options(settings)).map_err(PluginsError::from)?;
     let selection = Selection::of(settings)?;
@@ -214,21 +209,19 @@ pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, S
     Ok(LoadedPlugins { host, granted, kept })
 }
 
-/// The plugins of a start.
 pub(super) struct LoadedPlugins {
     pub(super) host: PluginHost,
-    /// what the lookup of the settings may read and ask
+    /// What the configured lookup may read and fetch.
     pub(super) granted: lookup::Granted,
-    /// which versions are wanted
+    /// The selected versions.
     pub(super) kept: Kept,
 }
 
-/// What the naming loop begins with.
 pub(super) struct NamingLoop {
     pub(super) rows: InitialRows,
     pub(super) inbox: Inbox,
     pub(super) executors: Executors,
-    /// who this node is in a cluster
+    /// This node's id, in a cluster.
     pub(super) member: Option<NodeId>,
 }
 
@@ -261,7 +254,7 @@ pub(super) async fn start_naming(
     naming::start(&stages.naming, clock.clone(), naming, rows, inbox, executors).await
 }
 
-/// Looks the members up for the first time, and goes on looking.
+/// Runs the first member lookup and spawns the periodic one.
 pub(super) async fn start_lookup(
     node: &Common<'_>,
     plugins: &PluginHost,
@@ -282,10 +275,10 @@ pub(super) async fn start_lookup(
     Ok(lookup.start(&stages.work, next))
 }
 
-/// Keeps the clock, and says when the machine or the node did not keep time.
+/// Spawns the task that maintains the clock and logs clock jumps and stalls.
 pub(super) fn keep_time(tasks: &Tasks, clock: Clock) {
     tasks.spawn("clock", |stop| async move {
-        clock.keep(); // how long it took to get here is no pause
+        clock.keep(); // Startup time is not a stall.
         let (mut follows, mut still) = (false, clock.stood_still());
         loop {
             tokio::select! {
@@ -295,21 +288,21 @@ pub(super) fn keep_time(tasks: &Tasks, clock: Clock) {
             let apart = clock.keep();
             let followed = std::mem::replace(&mut follows, apart.unsigned_abs() >= 1_000);
             if follows && !followed {
-                tracing::warn!(apart_ms = apart, "the machine's clock was set; dates follow it slowly");
+                tracing::warn!(apart_ms = apart, "the system clock jumped; slewing towards it");
             }
             let paused = clock.stood_still().since(still);
             if paused > Millis(0) {
                 still = clock.stood_still();
                 tracing::warn!(
                     paused_ms = paused.0,
-                    "this node stood still; its clients are not judged by that time"
+                    "this node was stalled; the time does not count towards client timeouts"
                 );
             }
         }
     });
 }
 
-/// A store that failed for good ends the node.
+/// Stops the node if the store fails permanently.
 pub(super) fn watch_store(tasks: &Tasks, store: Store) {
     tasks.spawn("store", |stop| async move {
         tokio::select! {
@@ -348,7 +341,7 @@ mod tests {
         assert_eq!(own_address(given), given);
     }
 
-    /// Number 5 of the reported disagreements with the outside: a host without IPv4 called itself 127.0.0.1.
+    /// A host without IPv4 must not advertise 127.0.0.1.
     #[test]
     fn a_host_says_the_address_family_that_it_has() {
         let (v4, v6) = (IpAddr::from([198, 51, 100, 7]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 7]));
@@ -361,7 +354,7 @@ mod tests {
         };
         assert_eq!(found("::", &[v6]), v6);
         assert_eq!(found("::", &[v4, v6]), v4);
-        // whoever listens on IPv4 alone is not reached by IPv6
+        // A node that listens only on IPv4 is not reachable over IPv6.
         assert_eq!(found("0.0.0.0", &[v6]), IpAddr::from([127, 0, 0, 1]));
         assert_eq!(found("::", &[]), IpAddr::from([127, 0, 0, 1]));
     }

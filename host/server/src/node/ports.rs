@@ -1,4 +1,4 @@
-//! The ports of a node: taken before anything runs, listened on when all does.
+//! The ports of a node, bound early and opened once it is ready.
 
 use super::BACKLOG;
 use super::error::StartError;
@@ -9,29 +9,27 @@ use std::io;
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpSocket};
 
-/// How often another free pair of ports is tried, where `http.bind` leaves the choice.
+/// Attempts to find a free set of ports when the HTTP port is 0.
 const PORT_TRIES: usize = 50;
 
-/// A port that is taken, and where.
 pub(super) type Taken = (TcpSocket, SocketAddr);
 
-/// The ports of gRPC: for clients, and for members where there is one.
+/// The gRPC ports for clients and, optionally, for Nacos's member check.
 pub(super) struct GrpcPorts {
     pub(super) clients: Taken,
     pub(super) members: Option<Taken>,
 }
 
-/// The ports of a node.
 pub(super) struct Ports {
     pub(super) http: Taken,
     pub(super) grpc: Option<GrpcPorts>,
-    /// for the other members
+    /// The port for other members.
     pub(super) cluster: Option<Taken>,
 }
 
 impl Ports {
-    /// Takes the ports of HTTP and, where they are on, of gRPC and the cluster, without listening yet: who connects
-    /// too early is refused rather than kept waiting.
+    /// Binds the enabled ports without listening, so that early connections are refused rather than left
+    /// waiting.
     pub(super) fn take(settings: &Settings) -> Result<Self, StartError> {
         let mut tries = if settings.http.bind.port() == 0 { PORT_TRIES } else { 1 };
         loop {
@@ -72,7 +70,7 @@ fn take_beside(
     let address = given.or_else(beside).ok_or_else(|| StartError::Bind {
         key,
         address: http,
-        source: io::Error::other(format!("there is no port {offset} above the one of HTTP; name one")),
+        source: io::Error::other(format!("there is no port {offset} above the HTTP port; set one explicitly")),
     })?;
     take_port(key, address)
 }
@@ -80,7 +78,7 @@ fn take_beside(
 fn take_port(key: &'static str, address: SocketAddr) -> Result<Taken, StartError> {
     let take = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        socket.set_reuseaddr(true)?; // a restart need not wait for connections of the former process
+        socket.set_reuseaddr(true)?; // Do not wait for connections of the previous process.
         socket.bind(address)?;
         let taken = socket.local_addr()?;
         Ok((socket, taken))

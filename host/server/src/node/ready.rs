@@ -1,4 +1,4 @@
-//! How others learn that the node is ready, and where: a line, and a file that holds it while it is true.
+//! Announces readiness with a line on standard output and in a file.
 
 use super::error::StartError;
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 pub(super) struct ReadyFile(PathBuf);
 
 impl ReadyFile {
-    /// Removes what a killed node left.
+    /// Removes the file that a killed node left.
     pub(super) fn new(path: PathBuf) -> Result<Self, StartError> {
         match fs::remove_file(&path) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => Err(StartError::File { path, source }),
@@ -20,7 +20,7 @@ impl ReadyFile {
         }
     }
 
-    /// Writes it as a whole: who finds the file finds the line.
+    /// Writes the file atomically.
     pub(super) fn write(&self, line: &str) -> Result<(), StartError> {
         let written = atomic_file::write(&self.0, format!("{line}\n").as_bytes(), DEFAULT_MODE, Fsync::Never);
         written.map_err(|source| StartError::File { path: self.0.clone(), source })
@@ -30,7 +30,7 @@ impl ReadyFile {
         if let Err(error) = fs::remove_file(&self.0)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(file = %self.0.display(), %error, "the ready file could not be removed");
+            tracing::warn!(file = %self.0.display(), %error, "failed to remove the ready file");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Starts the registry of a node: the naming loop, its executors, and the source of the members.
+//! Starts the registry: the naming loop, its executors and the member lookup.
 
 use super::error::StartError;
 use super::parts::{self, Common, LoadedPlugins};
@@ -27,17 +27,15 @@ use muster_wasm::PluginHost;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Durable writes of the rules that may wait. Past it the rules ask again.
+/// Further proposals are dropped, and the naming state retries them.
 const PROPOSALS: usize = 1_024;
 
-/// What the naming loop begins with.
 pub(super) struct Inbox {
     pub(super) rows: InitialRows,
     pub(super) requests: Requests,
     pub(super) inbox: naming::Inbox,
 }
 
-/// A registry that runs.
 pub(super) struct Registry {
     pub(super) naming: NamingHandle,
     pub(super) push: UdpPush,
@@ -51,7 +49,7 @@ pub(super) struct Registry {
     pub(super) members: Members,
     pub(super) roster: Roster,
     pub(super) lookup: LookupHandle,
-    /// State of the routes that also answer other members, and so must exist before this node joins them.
+    /// State of the routes that also handle member requests, and so must exist before this node joins.
     pub(super) services: Arc<http::Services>,
     pub(super) loader: Arc<Loader>,
 }
@@ -153,7 +151,7 @@ pub(super) async fn start(
 
     let members = Members::new(&node.host, node.port);
     let lookup = parts::start_lookup(node, &plugins, granted, rollouts.clone(), members.clone()).await?;
-    // Only now, when the filters and the lookup work, do new files count as the active versions.
+    // Record new plugin files as active only now that the filters and the lookup work.
     kept.save().map_err(PluginsError::from)?;
     rollouts.start(&stages.work, wishes, versions, kept, settings);
     let lives = Lives::new(plugins.clone(), rollouts.clone(), members.list(), clock.clone());
@@ -201,7 +199,7 @@ pub(super) async fn start(
     })
 }
 
-/// What gRPC answers.
+/// Registers the gRPC request handlers.
 fn serve_grpc(server: &Server, services: &Arc<grpc::Services>, configs: &Configs, node: &Common<'_>) {
     let listeners = Listeners::new(configs.clone(), node.clock.clone());
     let mut table = Table::new();

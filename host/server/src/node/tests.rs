@@ -69,7 +69,7 @@ async fn a_lookup_that_does_not_exist_is_refused_with_those_that_do() {
     let error = Node::start(&settings).await.unwrap_err().to_string();
     assert_eq!(
         error,
-        "lookup.type: there is no member lookup \"standalon\", did you mean \"standalone\"?; there are: address-server, dns, file, standalone"
+        "lookup.type: unknown member lookup \"standalon\", did you mean \"standalone\"?; available: address-server, dns, file, standalone"
     );
 }
 
@@ -99,8 +99,8 @@ async fn requests_under_way_are_answered_when_the_node_is_told_to_stop() {
     assert!(answered > 100, "{answered}");
 }
 
-/// Registers over one connection until it is closed. A request that was sent whole on an open connection is
-/// answered with ok; the connection may close only between an answer and the next request.
+/// Registers over one connection until it is closed. Every request that was sent completely must get a
+/// response.
 async fn register_until(node: SocketAddr, client: u16, stop: &CancellationToken) -> u32 {
     let mut answered = 0;
     let mut stream = TcpStream::connect(node).await.unwrap();

@@ -1,4 +1,4 @@
-//! A plugin as an OCI image manifest with a WebAssembly config and one layer, and back.
+//! Converts a plugin to and from an OCI image manifest with a WebAssembly config and one layer.
 
 use super::reference::Digest;
 use crate::{MAX_MANIFEST, Package};
@@ -11,43 +11,43 @@ use std::collections::BTreeMap;
 pub(super) const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG_TYPE: &str = "application/vnd.wasm.config.v0+json";
 const LAYER_TYPE: &str = "application/wasm";
-/// Annotations: the name, `NAME.toml` and `NAME.sig`, word for word.
+/// Annotations for the name and the verbatim `NAME.toml` and `NAME.sig`.
 const TITLE: &str = "org.opencontainers.image.title";
 const PLUGIN_MANIFEST: &str = "io.github.muster-registry.plugin.manifest";
 const PLUGIN_SIGNATURE: &str = "io.github.muster-registry.plugin.signature";
-/// Bytes of the largest image manifest that is read. A registry need not take one of more than 4 MiB.
+/// Maximum size of an image manifest, in bytes. Registries may reject more than 4 MiB.
 pub(super) const MAX_IMAGE_MANIFEST: usize = 1 << 20;
-/// The layout wants a date. Another one at every push would give the same plugin another digest.
+/// The layout requires a date. A fixed one keeps the digest reproducible.
 const CREATED: &str = "1970-01-01T00:00:00Z";
 
-/// Why something is not a plugin's artifact.
+/// Error reading or building a plugin artifact.
 #[derive(Debug, thiserror::Error)]
 pub enum ArtifactError {
-    /// Not an image manifest.
-    #[error("it is no image manifest: {0}")]
+    /// The image manifest is malformed.
+    #[error("invalid image manifest: {0}")]
     Json(#[from] serde_json::Error),
-    /// An image manifest of something else.
-    #[error("it is no plugin for Muster: {0}")]
+    /// The image is not a Muster plugin.
+    #[error("not a Muster plugin: {0}")]
     Other(String),
-    /// A blob is not what the manifest says.
-    #[error("the content is not what its digest says: expected {expected}, is {found}")]
+    /// A blob does not match its digest.
+    #[error("digest mismatch: expected {expected}, found {found}")]
     Digest {
-        /// in the manifest
+        /// The digest in the manifest.
         expected: Digest,
-        /// of the bytes
+        /// The digest of the content.
         found: Digest,
     },
-    /// The plugin's manifest cannot be read.
+    /// The plugin's manifest is invalid.
     #[error(transparent)]
     Manifest(#[from] LoadError),
-    /// Its name can be no file.
+    /// The plugin's name is not a valid file name.
     #[error(
-        "plugin.name {0:?} cannot be the name of a file: use letters, digits, dots, dashes and underscores"
+        "plugin.name {0:?} is not a valid file name: use letters, digits, dots, dashes and underscores"
     )]
     Name(String),
 }
 
-/// What a manifest says of a blob.
+/// An OCI content descriptor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Descriptor {
@@ -65,7 +65,7 @@ impl Descriptor {
         Self { media_type: media_type.into(), digest, size, annotations: BTreeMap::new() }
     }
 
-    /// The length in memory, when it is at most `max`.
+    /// Returns the size if it is at most `max`.
     pub(super) fn len(&self, max: usize) -> Option<usize> {
         usize::try_from(self.size).ok().filter(|size| *size <= max)
     }
@@ -101,12 +101,12 @@ struct WasmComponent<'a> {
     target: &'a str,
 }
 
-/// A plugin with its name.
+/// A package with its validated name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// what its manifest says; fit to be the name of a file
+    /// The name from the manifest, safe to use as a file name.
     pub name: String,
-    /// its files
+    /// The plugin's files.
     pub package: Package,
 }
 
@@ -125,22 +125,22 @@ impl Named {
     }
 }
 
-/// All that is stored of one plugin.
+/// The image manifest and blobs of one plugin.
 #[derive(Clone, Debug)]
 pub struct Artifact {
-    /// the image manifest; its digest is the artifact's
+    /// The image manifest, whose digest identifies the artifact.
     pub manifest: Bytes,
-    /// `application/vnd.wasm.config.v0+json`
+    /// The config blob (`application/vnd.wasm.config.v0+json`).
     pub config: Bytes,
-    /// the component
+    /// The component.
     pub layer: Bytes,
 }
 
 impl Artifact {
-    /// Of a plugin, whose component was inspected.
+    /// Builds the artifact for an inspected plugin.
     ///
     /// # Errors
-    /// [`ArtifactError::Other`], when a file is not text.
+    /// Returns [`ArtifactError::Other`] if the manifest or signature file is not UTF-8.
     pub fn of(plugin: &Named, inspection: &Inspection) -> Result<Self, ArtifactError> {
         let package = &plugin.package;
         let layer = Descriptor::of(LAYER_TYPE, &package.wasm);
@@ -176,12 +176,12 @@ impl Artifact {
         })
     }
 
-    /// The artifact's digest.
+    /// Returns the artifact's digest.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.manifest)
     }
 
-    /// What the manifest points at.
+    /// Returns the blobs that the manifest references.
     pub fn blobs(&self) -> [&Bytes; 2] {
         [&self.config, &self.layer]
     }
@@ -190,11 +190,11 @@ impl Artifact {
 fn text(bytes: &Bytes) -> Result<String, ArtifactError> {
     let text = std::str::from_utf8(bytes).map(str::to_owned);
     text.map_err(|_| {
-        ArtifactError::Other("a manifest or signature that is not text cannot be shipped".into())
+        ArtifactError::Other("the manifest and signature file must be UTF-8".into())
     })
 }
 
-/// What an image manifest says of a plugin whose component is still to come.
+/// A parsed image manifest whose component has not been fetched yet.
 #[derive(Clone, Debug)]
 pub struct Shipped {
     layer: Descriptor,
@@ -220,34 +220,34 @@ impl Shipped {
         };
         if layer.len(MAX_COMPONENT).is_none() {
             return other(format!(
-                "the component has {} bytes, at most {MAX_COMPONENT} are taken",
+                "the component has {} bytes, and the limit is {MAX_COMPONENT}",
                 layer.size
             ));
         }
         let Some(manifest) = image.annotations.remove(PLUGIN_MANIFEST) else {
-            return other(format!("there is no annotation {PLUGIN_MANIFEST} with its manifest"));
+            return other(format!("the annotation {PLUGIN_MANIFEST} is missing"));
         };
         if manifest.len() > MAX_MANIFEST {
-            return other(format!("its manifest has more than {MAX_MANIFEST} bytes"));
+            return other(format!("its manifest exceeds the limit of {MAX_MANIFEST} bytes"));
         }
         let signature = image.annotations.remove(PLUGIN_SIGNATURE).map(Bytes::from);
         Ok(Self { layer, manifest: manifest.into(), signature })
     }
 
-    /// The component's digest.
+    /// Returns the component's digest.
     pub fn component(&self) -> &Digest {
         &self.layer.digest
     }
 
-    /// Bytes of the component.
+    /// Returns the component's size in bytes.
     pub fn size(&self) -> usize {
         self.layer.len(MAX_COMPONENT).unwrap_or(MAX_COMPONENT)
     }
 
-    /// The plugin, once the component is there.
+    /// Verifies the component and completes the package.
     ///
     /// # Errors
-    /// [`ArtifactError::Digest`] when it is another one; [`Named::new`].
+    /// Returns [`ArtifactError::Digest`] if the component does not match, or an error of [`Named::new`].
     pub fn with(self, wasm: Bytes) -> Result<Named, ArtifactError> {
         self.layer.digest.check(&wasm)?;
         Named::new(Package { wasm, manifest: self.manifest, signature: self.signature })
@@ -255,10 +255,10 @@ impl Shipped {
 }
 
 impl Digest {
-    /// Whether `bytes` have this digest.
+    /// Verifies that `bytes` have this digest.
     ///
     /// # Errors
-    /// [`ArtifactError::Digest`].
+    /// Returns [`ArtifactError::Digest`] on a mismatch.
     pub fn check(&self, bytes: &[u8]) -> Result<(), ArtifactError> {
         let found = Self::of(bytes);
         if found == *self { Ok(()) } else { Err(ArtifactError::Digest { expected: self.clone(), found }) }

@@ -1,5 +1,4 @@
-//! Several plugins in one tar file: an OCI image layout (OCI image specification 1.1, "Image layout"), which registry
-//! tools read as well.
+//! Plugin bundles: tar files in the OCI image layout (OCI image specification 1.1, "Image layout").
 
 use super::artifact::{
     Artifact, ArtifactError, Descriptor, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, Named, Shipped,
@@ -12,32 +11,32 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use tar::{Archive, Builder, EntryType, Header};
 
-/// Bytes of the largest bundle that is read; all of it is in memory.
+/// Maximum size of a bundle, in bytes. A bundle is read into memory.
 pub const MAX_BUNDLE: u64 = 256 << 20;
-/// Plugins of one bundle.
+/// Maximum number of plugins in a bundle.
 const MAX_PLUGINS: usize = 256;
-/// In front of every name: the version of the layout.
+/// Content of the `oci-layout` file.
 const LAYOUT: &str = r#"{"imageLayoutVersion":"1.0.0"}"#;
 const LAYOUT_FILE: &str = "oci-layout";
 const INDEX_FILE: &str = "index.json";
 const INDEX_TYPE: &str = "application/vnd.oci.image.index.v1+json";
 const REF_NAME: &str = "org.opencontainers.image.ref.name";
 
-/// Why a bundle cannot be written or read.
+/// Error reading or writing a bundle.
 #[derive(Debug, thiserror::Error)]
 pub enum BundleError {
     /// The tar file cannot be read or written.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It is not such a bundle.
-    #[error("it is no bundle: {0}")]
+    /// The file is not a valid bundle.
+    #[error("invalid bundle: {0}")]
     Other(String),
-    /// It holds something that is no plugin.
+    /// An entry is not a valid plugin.
     #[error("{name}: {source}")]
     Artifact {
-        /// its name in the bundle
+        /// Name of the entry.
         name: String,
-        /// why
+        /// The cause.
         #[source]
         source: ArtifactError,
     },
@@ -52,13 +51,13 @@ struct Index {
     manifests: Vec<Descriptor>,
 }
 
-/// Writes plugins, each with what was found of its component. The same plugins make the same bytes.
+/// Writes a reproducible bundle and returns the digest of each artifact.
 ///
 /// # Errors
-/// [`BundleError`].
+/// See [`BundleError`].
 pub fn write(plugins: &[(Named, Inspection)], out: impl Write) -> Result<Vec<Digest>, BundleError> {
     if plugins.len() > MAX_PLUGINS {
-        return Err(BundleError::Other(format!("{} plugins, at most {MAX_PLUGINS}", plugins.len())));
+        return Err(BundleError::Other(format!("{} plugins exceed the limit of {MAX_PLUGINS}", plugins.len())));
     }
     let (mut blobs, mut manifests) = (BTreeMap::new(), Vec::new());
     for (plugin, inspection) in plugins {
@@ -97,22 +96,22 @@ fn blob_path(digest: &Digest) -> String {
     format!("blobs/sha256/{}", digest.hex())
 }
 
-/// Reads a bundle. Every blob is compared with its digest; signatures are for the caller to judge.
+/// Reads a bundle and verifies its digests. The caller must verify the signatures.
 ///
 /// # Errors
-/// [`BundleError`].
+/// See [`BundleError`].
 pub fn read(input: impl Read) -> Result<Vec<Named>, BundleError> {
     let files = files(input)?;
     let other = |why: String| BundleError::Other(why);
-    let index = files.get(INDEX_FILE).ok_or_else(|| other(format!("it holds no {INDEX_FILE}")))?;
+    let index = files.get(INDEX_FILE).ok_or_else(|| other(format!("{INDEX_FILE} is missing")))?;
     let index: Index = serde_json::from_slice(index).map_err(|error| other(error.to_string()))?;
     if index.manifests.is_empty() || index.manifests.len() > MAX_PLUGINS {
-        return Err(other(format!("{} plugins, from 1 to {MAX_PLUGINS} are read", index.manifests.len())));
+        return Err(other(format!("found {} plugins, expected 1 to {MAX_PLUGINS}", index.manifests.len())));
     }
     let plugin = |entry: &Descriptor| {
         let name = entry.annotations.get(REF_NAME).cloned().unwrap_or_else(|| entry.digest.to_string());
         let blob = |digest: &Digest| {
-            let missing = || ArtifactError::Other(format!("the bundle does not hold {digest}"));
+            let missing = || ArtifactError::Other(format!("the bundle does not contain {digest}"));
             files.get(&blob_path(digest)).cloned().ok_or_else(missing)
         };
         let read = || {
@@ -130,7 +129,7 @@ pub fn read(input: impl Read) -> Result<Vec<Named>, BundleError> {
     index.manifests.iter().map(plugin).collect()
 }
 
-/// The regular files of a tar file.
+/// Reads the regular files of a tar archive.
 fn files(input: impl Read) -> Result<BTreeMap<String, Bytes>, BundleError> {
     let mut files = BTreeMap::new();
     let mut left = MAX_BUNDLE;
@@ -143,16 +142,16 @@ fn files(input: impl Read) -> Result<BTreeMap<String, Bytes>, BundleError> {
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let path = path.strip_prefix("./").unwrap_or(&path).to_owned();
         if entry.header().entry_type() != EntryType::Regular {
-            return Err(BundleError::Other(format!("{path:?} in it is no regular file")));
+            return Err(BundleError::Other(format!("{path:?} is not a regular file")));
         }
         left = left
             .checked_sub(entry.size())
-            .ok_or_else(|| BundleError::Other(format!("it has more than {MAX_BUNDLE} bytes")))?;
+            .ok_or_else(|| BundleError::Other(format!("it exceeds the limit of {MAX_BUNDLE} bytes")))?;
         let size = entry.size();
         let mut bytes = Vec::new();
         entry.take(size).read_to_end(&mut bytes)?;
         if files.insert(path.clone(), Bytes::from(bytes)).is_some() {
-            return Err(BundleError::Other(format!("{path:?} is in it twice")));
+            return Err(BundleError::Other(format!("{path:?} occurs twice")));
         }
     }
     Ok(files)
@@ -185,7 +184,7 @@ mod tests {
         let mut changed = bytes.clone();
         changed[layer] = b'W';
         let error = read(&changed[..]).unwrap_err().to_string();
-        assert!(error.contains("not what its digest says"), "{error}");
+        assert!(error.contains("digest mismatch"), "{error}");
         for cut in [0, 100, 600, bytes.len() / 2] {
             assert!(read(&bytes[..cut]).is_err(), "{cut} bytes");
         }
@@ -205,9 +204,9 @@ mod tests {
             }
             read(&builder.into_inner().unwrap()[..]).unwrap_err().to_string()
         };
-        assert!(tar(&[("index.json", EntryType::Symlink)]).contains("no regular file"));
+        assert!(tar(&[("index.json", EntryType::Symlink)]).contains("not a regular file"));
         let twice = [("a", EntryType::Regular), ("./a", EntryType::Regular)];
         assert!(tar(&twice).contains("twice"));
-        assert!(tar(&[("a", EntryType::Regular)]).contains("holds no index.json"));
+        assert!(tar(&[("a", EntryType::Regular)]).contains("index.json is missing"));
     }
 }

@@ -1,13 +1,13 @@
-//! What a registry asks of somebody whom it does not know.
+//! Parser for `WWW-Authenticate` challenges.
 
-/// What a registry wants to know. Source: RFC 9110, section 11.6.1.
+/// A supported authentication challenge (RFC 9110, section 11.6.1).
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Challenge {
     Basic,
     Bearer { realm: String, service: Option<String>, scope: Option<String> },
 }
 
-/// One challenge as it is written: its scheme and its parameters.
+/// The scheme and parameters of one challenge.
 #[derive(Default)]
 struct Written {
     scheme: String,
@@ -15,8 +15,7 @@ struct Written {
 }
 
 impl Challenge {
-    /// What to answer to these headers, each of which may hold several challenges: a token where one is given out, since
-    /// that may need no password.
+    /// Selects a challenge from the headers. Prefers `Bearer`, which may not need a password.
     pub(super) fn choose<'a>(headers: impl Iterator<Item = &'a str>) -> Option<Self> {
         let mut known: Vec<Self> = headers.flat_map(written).filter_map(Self::read).collect();
         let token = known.iter().position(|one| matches!(one, Self::Bearer { .. })).unwrap_or(0);
@@ -40,7 +39,8 @@ impl Challenge {
     }
 }
 
-/// The challenges of one header. Commas separate them as well as their parameters, so what is no parameter begins the next.
+/// Parses one header. Commas separate both challenges and parameters, so an element that is not a parameter
+/// starts a new challenge.
 fn written(header: &str) -> Vec<Written> {
     let mut all: Vec<Written> = Vec::new();
     for element in elements(header) {
@@ -58,7 +58,7 @@ fn written(header: &str) -> Vec<Written> {
     all
 }
 
-/// What commas separate that are in no quoted string.
+/// Splits at commas outside quoted strings.
 fn elements(header: &str) -> impl Iterator<Item = &str> {
     let (mut quoted, mut escaped) = (false, false);
     let parts = header.split(move |c: char| {
@@ -73,7 +73,7 @@ fn elements(header: &str) -> impl Iterator<Item = &str> {
     parts.map(str::trim).filter(|part| !part.is_empty())
 }
 
-/// The word at the start, and what follows it.
+/// Splits off the leading token.
 fn token(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| c.is_ascii_whitespace() || matches!(c, '=' | '"')).unwrap_or(text.len());
     text.split_at(end)
@@ -90,7 +90,7 @@ fn parameter_of(text: &str) -> Option<(String, String)> {
     (!key.is_empty()).then(|| (key.to_owned(), value))
 }
 
-/// The text up to the closing quote; none when there is none.
+/// Unescapes the text up to the closing quote. Returns `None` if that is missing.
 fn unquoted(text: &str) -> Option<String> {
     let (mut value, mut letters) = (String::new(), text.chars());
     loop {

@@ -1,60 +1,60 @@
-//! Why a registry does not do what it is asked.
+//! Errors of the OCI registry client.
 
 use super::artifact::ArtifactError;
 use http::{Method, StatusCode};
 use std::path::PathBuf;
 
-/// Why a registry does not do what it is asked.
+/// Error communicating with an OCI registry.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
-    /// It cannot be reached.
+    /// The registry is unreachable.
     #[error("{host}: {why}")]
     Unreachable {
-        /// whom
+        /// The host.
         host: String,
-        /// why
+        /// The cause.
         why: String,
     },
-    /// It refuses.
+    /// The registry returned an unexpected status.
     #[error("{method} {uri}: {status}{}{said}", if said.is_empty() { "" } else { ": " })]
     Refused {
-        /// what was asked
+        /// The request method.
         method: Method,
-        /// of what
+        /// The request URI, without its query.
         uri: String,
-        /// the answer
+        /// The response status.
         status: StatusCode,
-        /// the beginning of its text
+        /// The start of the response body.
         said: String,
     },
-    /// It wants to know who asks.
-    #[error("{host} wants to know who asks: --user NAME --password-file FILE")]
+    /// The registry requires authentication.
+    #[error("{host} requires authentication: pass --user NAME --password-file FILE")]
     Unauthorized {
-        /// who wants it
+        /// The registry's host.
         host: String,
     },
-    /// Its answer makes no sense.
+    /// The response is invalid.
     #[error("{host}: {why}")]
     Answer {
-        /// who
+        /// The registry's host.
         host: String,
-        /// what is wrong
+        /// The cause.
         why: String,
     },
-    /// The certificates of `--ca`, or our own.
+    /// A CA or client certificate file is invalid.
     #[error("{}: {why}", path.display())]
     Certificates {
-        /// the file
+        /// The certificate file.
         path: PathBuf,
-        /// why
+        /// The cause.
         why: String,
     },
-    /// A tag may be another artifact tomorrow.
+    /// The reference has no digest. Tags are mutable, so they cannot be pulled.
     #[error(
-        "{0} is not pinned: pull takes REFERENCE@sha256:…, which `muster plugin push` printed for whoever pushed it"
+        "{0} is not pinned: pull requires REFERENCE@sha256:…, as printed by `muster plugin push`"
     )]
     NotPinned(String),
-    /// The artifact is none of ours, or not the one that was asked for.
+    /// The artifact is not a plugin, or does not match the requested digest.
     #[error(transparent)]
     Artifact(#[from] ArtifactError),
 }

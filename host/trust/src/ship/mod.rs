@@ -1,18 +1,17 @@
-//! Plugins on their way: one form, an OCI artifact in the layout of CNCF's WebAssembly working group
-//! (<https://tag-runtime.cncf.io/wgs/wasm/deliverables/wasm-oci-artifact/>), in a registry or in a tar file.
+//! Plugin distribution as OCI artifacts, in a registry or a tar file.
 //!
-//! An artifact has one layer, the component, so that other tools can pull and run it; the plugin's manifest and its
-//! signatures are annotations. It has no date, so the same three files are the same artifact wherever it is made, with the
-//! same digest in a bundle and in a registry.
+//! Artifacts follow the layout of the CNCF WebAssembly working group
+//! (<https://tag-runtime.cncf.io/wgs/wasm/deliverables/wasm-oci-artifact/>). The only layer is the component,
+//! so other tools can pull and run it; the plugin's manifest and signatures are annotations. The date is
+//! fixed, so the same files always have the same digest, in a bundle and in a registry.
 //!
-//! None of this is used by a node that starts or checks: only by an operator who packs, pushes, pulls or unpacks.
+//! Only the CLI uses this module; a running node does not.
 //!
-//! | file | owns |
-//! |---|---|
-//! | `artifact` | a plugin as an image manifest, and back |
-//! | `bundle` | several of them in a tar file (OCI image layout) |
-//! | `reference` | where one is: registry, repository, tag, digest |
-//! | `registry`, `challenge`, `place`, `transport` | the part of the OCI distribution protocol that push and pull need |
+//! - `artifact`: conversion between a plugin and an image manifest
+//! - `bundle`: several artifacts in a tar file (OCI image layout)
+//! - `reference`: registry, repository, tag and digest
+//! - `registry`, `challenge`, `location`, `transport`: the parts of the OCI distribution protocol that push
+//!   and pull need
 
 mod artifact;
 mod bundle;

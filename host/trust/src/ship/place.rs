@@ -1,9 +1,9 @@
-//! Where an answer says that something is: an address as it stands, or relative to the one that was asked.
+//! Resolves `Location` headers.
 
 use http::Uri;
 use http::uri::InvalidUri;
 
-/// The address that `reference` means in an answer of `asked`. Source: RFC 3986, section 5.2, and RFC 9110, section 10.2.2.
+/// Resolves `reference` against `base` (RFC 3986, section 5.2; RFC 9110, section 10.2.2).
 pub(super) fn resolve(asked: &Uri, reference: &str) -> Result<Uri, InvalidUri> {
     let reference = reference.split('#').next().unwrap_or_default();
     if has_scheme(reference) {
@@ -38,7 +38,7 @@ fn has_scheme(reference: &str) -> bool {
         && word.chars().all(fits)
 }
 
-/// An absolute path without `.` and `..`. Source: RFC 3986, section 5.2.4.
+/// Removes `.` and `..` from an absolute path (RFC 3986, section 5.2.4).
 fn without_dots(path: &str) -> String {
     let mut kept: Vec<&str> = Vec::new();
     let mut segments = path.split('/').skip(1).peekable();

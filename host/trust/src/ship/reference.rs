@@ -1,4 +1,4 @@
-//! Where an artifact is: `REGISTRY/REPOSITORY[:TAG][@sha256:HEX]`.
+//! OCI references: `REGISTRY/REPOSITORY[:TAG][@sha256:HEX]`.
 
 use crate::sha256;
 use serde::{Deserialize, Serialize};
@@ -11,12 +11,12 @@ use std::str::FromStr;
 pub struct Digest(String);
 
 impl Digest {
-    /// Of these bytes.
+    /// Computes the digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         Self(format!("sha256:{}", sha256(bytes)))
     }
 
-    /// The hex digits.
+    /// Returns the hex digits.
     pub fn hex(&self) -> &str {
         self.0.strip_prefix("sha256:").unwrap_or(&self.0)
     }
@@ -47,35 +47,35 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Why a text is no reference.
+/// Error parsing a reference.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReferenceError {
-    /// No host.
-    #[error("{0:?} names no registry; a reference is HOST[:PORT]/REPOSITORY[:TAG][@sha256:HEX]")]
+    /// The registry host is missing or invalid.
+    #[error("{0:?} has no registry host; expected HOST[:PORT]/REPOSITORY[:TAG][@sha256:HEX]")]
     Registry(String),
-    /// Not a repository.
+    /// The repository is invalid.
     #[error(
-        "{0:?} is no repository: lower-case letters and digits, with . _ - between them, and / between parts"
+        "invalid repository {0:?}: use lower-case letters and digits, separated by . _ - or /"
     )]
     Repository(String),
-    /// Not a tag.
-    #[error("{0:?} is no tag: at most 128 letters, digits, and . _ - but not first")]
+    /// The tag is invalid.
+    #[error("invalid tag {0:?}: use at most 128 letters, digits and . _ -, not starting with . or -")]
     Tag(String),
-    /// Not a digest.
-    #[error("{0:?} is no digest: sha256: and 64 lower-case hex digits")]
+    /// The digest is invalid.
+    #[error("invalid digest {0:?}: expected sha256: and 64 lower-case hex digits")]
     Digest(String),
 }
 
-/// Where an artifact is, or goes.
+/// The location of an artifact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reference {
-    /// `host` or `host:port`
+    /// `host` or `host:port`.
     pub registry: String,
-    /// `team/plugin`
+    /// The repository, such as `team/plugin`.
     pub repository: String,
-    /// a name for it that may move
+    /// A mutable tag.
     pub tag: Option<String>,
-    /// exactly which one
+    /// The digest that pins the artifact.
     pub digest: Option<Digest>,
 }
 
@@ -91,7 +91,7 @@ impl FromStr for Reference {
         };
         let no_registry = || ReferenceError::Registry(text.to_owned());
         let (registry, path) = named.split_once('/').ok_or_else(no_registry)?;
-        // without it, Docker would take the first part for one of its own
+        // Docker would treat any other first component as a Docker Hub namespace.
         let is_host = registry.contains(['.', ':']) || registry == "localhost";
         if !is_host || registry.parse::<http::uri::Authority>().is_err() || registry.contains('@') {
             return Err(no_registry());
@@ -118,7 +118,7 @@ impl fmt::Display for Reference {
     }
 }
 
-/// One part of a repository: letters and digits at both ends.
+/// Returns whether `part` is a valid repository path component.
 fn is_part(part: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let ends = [part.bytes().next(), part.bytes().last()];

@@ -1,6 +1,6 @@
-//! A registry, as a client of the OCI distribution protocol 1.1: enough of it to push and pull one artifact.
+//! Minimal client for the OCI distribution protocol 1.1: pushes and pulls one artifact.
 //!
-//! Each exchange has a connection of its own: there are five or six of them, by hand, and nothing has to be kept.
+//! A command makes only five or six requests, so each uses its own connection.
 
 use super::artifact::{Artifact, MANIFEST_TYPE, MAX_IMAGE_MANIFEST, Named, Shipped};
 use super::challenge::Challenge;
@@ -22,46 +22,45 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Longest wait for a connection.
+/// Timeout for connecting.
 const CONNECT_MOST: Duration = Duration::from_secs(15);
-/// Longest exchange: 64 MiB over a slow line.
+/// Timeout for one request; enough for 64 MiB over a slow link.
 const EXCHANGE_MOST: Duration = Duration::from_secs(300);
-/// Bytes of an answer that is no blob.
+/// Maximum size of a response other than a blob.
 const MOST_BYTES: usize = MAX_IMAGE_MANIFEST;
-/// Times that a blob may be said to be elsewhere.
+/// Maximum number of redirects for a blob.
 const MOST_REDIRECTS: usize = 5;
-/// Who asks.
+/// Credentials for a registry.
 #[derive(Clone, Debug)]
 pub struct Credentials {
-    /// a name, or what the registry wants instead
+    /// The user name.
     pub user: String,
-    /// a password or token
+    /// A password or token.
     pub password: Secret,
 }
 
-/// How a registry is reached.
+/// Connection options for a registry.
 #[derive(Clone, Debug, Default)]
 pub struct RegistryOptions {
-    /// without TLS
+    /// Whether to connect without TLS.
     pub plain_http: bool,
-    /// certificates of authorities beside the public ones, in PEM
+    /// PEM file with additional CA certificates.
     pub authorities: Option<PathBuf>,
-    /// who asks
+    /// Credentials, if any.
     pub credentials: Option<Credentials>,
 }
 
-/// One repository of a registry.
+/// Client for one repository of a registry.
 pub struct Registry {
     scheme: Scheme,
     authority: Authority,
     repository: String,
     tls: Option<TlsConnector>,
     credentials: Option<Credentials>,
-    /// what the registry takes for the credentials, once it has been asked
+    /// The `Authorization` value, once a challenge has been answered.
     authorization: Option<String>,
 }
 
-/// What is asked.
 struct Ask {
     method: Method,
     uri: Uri,
@@ -83,15 +82,15 @@ impl Ask {
 }
 
 impl Registry {
-    /// The repository that `reference` names.
+    /// Creates a client for the repository of `reference`.
     ///
     /// # Errors
-    /// [`RegistryError::Certificates`].
+    /// Returns [`RegistryError::Certificates`] if the CA file is invalid.
     pub fn new(reference: &Reference, options: RegistryOptions) -> Result<Self, RegistryError> {
         let RegistryOptions { plain_http, authorities, credentials } = options;
         let why = |_| RegistryError::Unreachable {
             host: reference.registry.clone(),
-            why: "is no host with an optional port".into(),
+            why: "expected HOST[:PORT]".into(),
         };
         Ok(Self {
             scheme: if plain_http { Scheme::HTTP } else { Scheme::HTTPS },
@@ -103,10 +102,10 @@ impl Registry {
         })
     }
 
-    /// Sends an artifact: what it points at, then itself, under `tag` if there is one, else under its digest.
+    /// Pushes the blobs, then the manifest under `tag` or its digest.
     ///
     /// # Errors
-    /// [`RegistryError`].
+    /// See [`RegistryError`].
     pub async fn push(&mut self, artifact: &Artifact, tag: Option<&str>) -> Result<Digest, RegistryError> {
         for blob in artifact.blobs() {
             self.push_blob(blob).await?;
@@ -135,10 +134,10 @@ impl Registry {
         self.expect(put, &[StatusCode::CREATED]).await.map(drop)
     }
 
-    /// Fetches the plugin with this digest, which everything that comes is compared with.
+    /// Pulls the plugin with this digest and verifies everything received.
     ///
     /// # Errors
-    /// [`RegistryError`].
+    /// See [`RegistryError`].
     pub async fn pull(&mut self, digest: &Digest) -> Result<Named, RegistryError> {
         let mut ask = Ask::new(Method::GET, self.uri(&format!("manifests/{digest}"))?);
         ask.headers.insert(ACCEPT, http::HeaderValue::from_static(MANIFEST_TYPE));
@@ -149,7 +148,7 @@ impl Registry {
         Ok(shipped.with(component)?)
     }
 
-    /// A blob, wherever the registry says it is.
+    /// Downloads a blob, following redirects.
     async fn blob(&mut self, digest: &Digest, size: usize) -> Result<Bytes, RegistryError> {
         let mut place = self.uri(&format!("blobs/{digest}"))?;
         for _ in 0..=MOST_REDIRECTS {
@@ -166,7 +165,7 @@ impl Registry {
                 _ => return Err(refused(method, &uri, &answer)),
             }
         }
-        Err(self.nonsense("it sends from one place to the next"))
+        Err(self.nonsense("too many redirects"))
     }
 
     fn uri(&self, rest: &str) -> Result<Uri, RegistryError> {
@@ -175,18 +174,18 @@ impl Registry {
     }
 
     fn parse(&self, text: &str) -> Result<Uri, RegistryError> {
-        text.parse().map_err(|_| self.nonsense(&format!("{text:?} is no address")))
+        text.parse().map_err(|_| self.nonsense(&format!("invalid URL {text:?}")))
     }
 
     fn nonsense(&self, why: &str) -> RegistryError {
         RegistryError::Answer { host: self.authority.to_string(), why: why.to_owned() }
     }
 
-    /// Where an answer of `asked` says that something is.
+    /// Resolves the response's `Location` header against `base`.
     fn location(&self, asked: &Uri, answer: &Answer) -> Result<Uri, RegistryError> {
         let said = answer.headers.get(LOCATION).and_then(|value| value.to_str().ok());
-        let said = said.ok_or_else(|| self.nonsense("it does not say where"))?;
-        place::resolve(asked, said).map_err(|_| self.nonsense(&format!("{said:?} is no address")))
+        let said = said.ok_or_else(|| self.nonsense("the response has no Location header"))?;
+        place::resolve(asked, said).map_err(|_| self.nonsense(&format!("invalid URL {said:?}")))
     }
 
     async fn expect(&mut self, ask: Ask, good: &[StatusCode]) -> Result<Answer, RegistryError> {
@@ -195,7 +194,7 @@ impl Registry {
         if good.contains(&answer.status) { Ok(answer) } else { Err(refused(method, &uri, &answer)) }
     }
 
-    /// Asks; once more with what the registry wants to know, when it says what that is.
+    /// Sends a request, and retries once with credentials if challenged.
     async fn ask(&mut self, ask: Ask) -> Result<Answer, RegistryError> {
         let answer = self.exchange(&ask).await?;
         if answer.status != StatusCode::UNAUTHORIZED || !self.is_registry(&ask.uri) {
@@ -249,18 +248,19 @@ impl Registry {
         }
         let said: serde_json::Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let token = said["token"].as_str().or_else(|| said["access_token"].as_str());
-        let token = token.ok_or_else(|| self.nonsense("who gives tokens out gave none"))?;
+        let token = token.ok_or_else(|| self.nonsense("the token server returned no token"))?;
         Ok(format!("Bearer {token}"))
     }
 
     fn header(&self, text: &str) -> Result<http::HeaderValue, RegistryError> {
         let value = http::HeaderValue::from_str(text);
-        let mut value = value.map_err(|_| self.nonsense("a token or password does not fit into a header"))?;
+        let mut value = value.map_err(|_| self.nonsense("the token or password is not a valid header value"))?;
         value.set_sensitive(true);
         Ok(value)
     }
 
-    /// Only the registry itself is told who asks: a blob may lie with somebody else.
+    /// Returns whether `uri` is the registry itself. Blob redirects to other hosts must not receive
+    /// credentials.
     fn is_registry(&self, uri: &Uri) -> bool {
         uri.scheme() == Some(&self.scheme) && uri.authority() == Some(&self.authority)
     }
@@ -269,7 +269,7 @@ impl Registry {
         let host = ask.uri.host().unwrap_or_default().to_owned();
         let unreachable = |why: String| RegistryError::Unreachable { host: host.clone(), why };
         if ask.uri.scheme() != Some(&self.scheme) {
-            return Err(unreachable(format!("{} is not {}", ask.uri, self.scheme)));
+            return Err(unreachable(format!("{} does not use {}", ask.uri, self.scheme)));
         }
         let request = self.request(ask)?;
         let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
@@ -294,7 +294,7 @@ impl Registry {
             }
         };
         let answered = tokio::time::timeout(EXCHANGE_MOST, exchange).await;
-        answered.map_err(|_| unreachable(format!("no answer within {EXCHANGE_MOST:?}")))?.map_err(unreachable)
+        answered.map_err(|_| unreachable(format!("no response within {EXCHANGE_MOST:?}")))?.map_err(unreachable)
     }
 
     fn request(&self, ask: &Ask) -> Result<Request<Full<Bytes>>, RegistryError> {
@@ -324,7 +324,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
-    /// Answers each request whose first line begins so, over a connection of its own; others get 404.
+    /// Starts a mock server that responds by request line prefix, and with 404 otherwise.
     #[allow(clippy::disallowed_methods, reason = "it ends with the test")]
     async fn server(answers: Vec<(&'static str, String)>) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -385,7 +385,7 @@ mod tests {
             "401 Unauthorized\nWWW-Authenticate: Bearer realm=\"http://{giver}/token\",service=reg,scope = \"repository:a/b:pull\""
         );
         let mut registry = registry(server(vec![("GET /v2/a/b/blobs/", wanted)]).await);
-        // it is asked for again, and this one never has enough
+        // The request is retried with the token, but this mock always returns 401.
         let refused = registry.blob(&Digest::of(b"blob"), 4).await.unwrap_err();
         assert!(matches!(refused, RegistryError::Unauthorized { .. }), "{refused}");
         assert_eq!(registry.authorization.as_deref(), Some("Bearer t"));

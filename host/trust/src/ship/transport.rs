@@ -1,4 +1,4 @@
-//! One request over one connection.
+//! HTTP/1 and TLS transport: one request per connection.
 
 use super::error::RegistryError;
 use bytes::Bytes;
@@ -16,24 +16,24 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Lines of a header section.
+/// Maximum number of response headers.
 const MOST_LINES: usize = 1_000;
 
-/// What is answered.
+/// A fully read response.
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
 }
 
-/// A connection, with TLS or without.
+/// A plain or TLS connection.
 pub(super) enum Stream {
     Plain(TcpStream),
     Tls(Box<tokio_rustls::client::TlsStream<TcpStream>>),
 }
 
-/// A client that takes what others take without a word: folded lines, which have to be read as spaces (RFC 9112, section
-/// 5.2), a space before the colon, lines that are no header, and many of them.
+/// Returns a lenient HTTP/1 client builder. Like other clients, it accepts folded headers (RFC 9112, section
+/// 5.2), spaces before the colon, invalid header lines and many headers.
 pub fn http_client() -> http1::Builder {
     let mut client = http1::Builder::new();
     client
@@ -44,7 +44,7 @@ pub fn http_client() -> http1::Builder {
     client
 }
 
-/// Sends one request over a connection that ends with it.
+/// Sends one request and closes the connection.
 pub(super) async fn send(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
@@ -59,15 +59,16 @@ pub(super) async fn send(
         let body = Limited::new(body, most).collect().await.map_err(|error| text(&error))?.to_bytes();
         Ok(Answer { status: head.status, headers: head.headers, body })
     };
-    // The connection ends when the exchange has dropped its half; how, the answer does not depend on.
+    // The connection ends when the sender is dropped. Its result does not affect the response.
     let (answer, _) = tokio::join!(exchange, connection);
     answer
 }
 
-/// TLS with the public authorities, and those of a file. `own` holds a certificate of ours and its key, for a server that wants one.
+/// Returns a TLS connector that trusts the public CAs and those in `authorities`. `client_cert` holds a
+/// certificate and key for mutual TLS.
 ///
 /// # Errors
-/// A file that holds no certificates, or no key.
+/// Fails if a file contains no valid certificate or key.
 pub fn connector(authorities: Option<&Path>, own: Option<&Path>) -> Result<TlsConnector, RegistryError> {
     let of = |path: Option<&Path>, why| RegistryError::Certificates {
         path: path.map(Path::to_owned).unwrap_or_default(),
@@ -83,7 +84,7 @@ pub fn connector(authorities: Option<&Path>, own: Option<&Path>) -> Result<TlsCo
             roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
         }
         if roots.len() == before {
-            return Err(wrong("holds no certificate; it must be a PEM file with BEGIN CERTIFICATE".into()));
+            return Err(wrong("contains no certificate; expected a PEM file with BEGIN CERTIFICATE".into()));
         }
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -104,14 +105,14 @@ pub fn connector(authorities: Option<&Path>, own: Option<&Path>) -> Result<TlsCo
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Characters of an error that a registry gives.
+/// Maximum length of the quoted response body.
 const EXCERPT: usize = 300;
 
-/// What a registry answered instead of doing it.
+/// Builds the error for an unexpected response status.
 pub(super) fn refused(method: Method, uri: &Uri, answer: &Answer) -> RegistryError {
     let said: String = String::from_utf8_lossy(&answer.body).chars().take(EXCERPT).collect();
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    // the query may hold a session
+    // Omit the query, which may contain a session token.
     let uri = format!("{}{}", uri.authority().map(Authority::as_str).unwrap_or_default(), uri.path());
     RegistryError::Refused { method, uri, status: answer.status, said }
 }

@@ -1,9 +1,9 @@
-//! `muster:plugin@0.1.4`: four worlds over one set of shared types. Wasmtime links components of every older
-//! 0.1 to it as well.
+//! Bindings for `muster:plugin@0.1.4`: four worlds that share one set of types. Wasmtime also links
+//! components of every older 0.1 version against them.
 
 #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated code")]
 
-/// The world `health-check`; owns `types`, `host`, `tls`, `dial` and `fetch`.
+/// The `health-check` world. Defines `types`, `host`, `tls`, `dial` and `fetch`.
 pub mod health_check {
     wasmtime::component::bindgen!({
         path: "../../wit/since_v0.1.4",
@@ -22,7 +22,7 @@ pub mod health_check {
     });
 }
 
-/// The world `health-probe`; owns `question`.
+/// The `health-probe` world. Defines `question`.
 pub mod health_probe {
     wasmtime::component::bindgen!({
         path: "../../wit/since_v0.1.4",
@@ -40,7 +40,7 @@ pub mod health_probe {
     });
 }
 
-/// The world `member-lookup`; owns `files` and `names`.
+/// The `member-lookup` world. Defines `files` and `names`.
 pub mod member_lookup {
     wasmtime::component::bindgen!({
         path: "../../wit/since_v0.1.4",
@@ -57,7 +57,7 @@ pub mod member_lookup {
     });
 }
 
-/// The world `push-filter`; owns `candidates`.
+/// The `push-filter` world. Defines `candidates`.
 pub mod push_filter {
     wasmtime::component::bindgen!({
         path: "../../wit/since_v0.1.4",

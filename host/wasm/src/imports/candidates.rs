@@ -1,7 +1,7 @@
-//! `candidates`: the instances of one service and the subscriber they are for, as the server holds them.
+//! The `candidates` interface: a service's instances and the subscriber.
 //!
-//! A filter can only be given the one list and the one subscriber of its call, so the handles carry nothing: every
-//! function answers from the running call.
+//! A filter call has exactly one list and one subscriber, so the handles carry no data: every function reads
+//! from the current call.
 
 use crate::bindings::since_v0_1_4::candidates::{
     Column as WitColumn, Host, HostSubscriber, HostView, Instance,
@@ -23,7 +23,7 @@ impl GuestState {
         }
     }
 
-    /// Answers from the list, or from the trace that is replayed.
+    /// Reads from the list, or from the trace during a replay.
     fn ask<T: Word + Clone>(
         &mut self,
         call: &'static str,
@@ -105,7 +105,7 @@ fn instance(found: Candidate) -> Instance {
     }
 }
 
-/// A list of small numbers, which is not bytes.
+/// Encoded in traces as a list of numbers rather than as bytes.
 #[derive(Clone)]
 struct States(Vec<u8>);
 

@@ -1,6 +1,7 @@
-//! `dial`: a connection to the target of the running check. There is no address to give, so there is none to check.
+//! The `dial` interface: connections to the target of the current check. The guest supplies no address, so
+//! none needs validating.
 //!
-//! A call that is recorded or replayed gets no connection of an earlier one, so no trace has `kept` and `keep`.
+//! Recorded and replayed calls get no pooled connection, so traces never contain `kept` or `keep`.
 
 use crate::bindings::since_v0_1_4::dial::{DialError, Host, HostConnection, SecureError};
 use crate::bindings::since_v0_1_4::types::Problem;
@@ -26,7 +27,7 @@ use tokio::{
 };
 use wasmtime::component::Resource;
 
-/// Bytes that one read returns at most.
+/// Maximum number of bytes returned by one read.
 const MAX_READ: u64 = 64 << 10;
 
 type Answer<T> = wasmtime::Result<Result<T, DialError>>;
@@ -97,13 +98,13 @@ impl Host for GuestState {
     }
 }
 
-/// Connects to the target of the running check.
+/// Connects to the target of the current check.
 pub(crate) async fn connect(call: &mut CallState, timeout_ms: Option<u32>) -> Result<Connection, DialError> {
     let Some(target) = call.target() else { return Err(DialError::Denied) };
     call.take_connection().ok_or(DialError::Denied)?;
     let sooner = timeout_ms.map(|ms| Duration::from_millis(ms.into())).filter(|t| *t < call.remaining());
     let connected = match sooner {
-        // the end of the call is its time limit
+        // The call's deadline is the timeout.
         None => call.wait(connect_tcp(&[target])).await,
         Some(limit) => call
             .wait(tokio::time::timeout(limit, connect_tcp(&[target])))
@@ -176,7 +177,7 @@ impl HostConnection for GuestState {
             Turn::Played(answer) => return Ok(answer),
             Turn::Live(pending) => pending,
         };
-        // no opening has a handshake
+        // `start-tls` is never part of a cached prefix.
         call.opening.reply(|_| false)?;
         call.opening.end();
         let answer = start_tls(call, connection, server_name, verify).await;
@@ -234,7 +235,7 @@ pub(crate) async fn read(
     let room = u64::from(max).min(MAX_READ).min(call.traffic);
     if room == 0 {
         if max > 0 {
-            // at least one byte was wanted
+            // At least one byte was requested.
             call.take_traffic(1).ok_or(DialError::Denied)?;
         }
         return Err(DialError::Denied);
@@ -244,7 +245,7 @@ pub(crate) async fn read(
         Stream::Plain(stream) => call.wait(stream.read_buf(&mut bytes)).await,
         Stream::Tls(stream, plan) => {
             let read = call.wait(stream.read_buf(&mut bytes)).await;
-            // with TLS 1.3 a server says only now that it wants another certificate of ours, if it says so at all
+            // With TLS 1.3, a server rejects the client certificate only now, if it reports it at all.
             if let Some(why) = plan.explain_read(&read) {
                 return Err(of_tls(&why));
             }
@@ -254,11 +255,11 @@ pub(crate) async fn read(
     };
     match read {
         Ok(count) => {
-            // `with_capacity` may have rounded up
+            // `with_capacity` may have rounded up.
             call.traffic = call.traffic.saturating_sub(count as u64);
             Ok(bytes)
         }
-        // a TLS peer that closes without saying so; the bytes are what they are
+        // The TLS peer closed without `close_notify`; treat it as end of stream.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Vec::new()),
         Err(error) => Err(dial_error(error)),
     }
@@ -297,7 +298,7 @@ async fn start_tls(
     encrypt(call, connection, plan).await.map(drop)
 }
 
-/// Goes on with TLS as it is wished. Answers the protocol that was agreed on.
+/// Upgrades the connection to TLS. Returns the negotiated ALPN protocol.
 pub(crate) async fn secure(
     call: &mut CallState,
     connection: &mut Connection,
@@ -325,7 +326,7 @@ async fn encrypt(
         }
         already @ Stream::Tls(..) => {
             connection.stream = already;
-            Err(DialError::Tls("TLS was started before".into()))
+            Err(DialError::Tls("TLS is already started".into()))
         }
         Stream::Broken | Stream::Taped => Err(DialError::Closed),
     }
@@ -355,12 +356,12 @@ impl From<SettingProblem> for Problem {
 
 pub(crate) fn dial_error(error: io::Error) -> DialError {
     use io::ErrorKind as Kind;
-    // this machine may not open more files, or has no free port: the target has nothing to do with it
+    // Running out of file descriptors or local ports is not the target's fault.
     let own = [Errno::MFILE, Errno::NFILE, Errno::ADDRNOTAVAIL];
     if own.iter().any(|own| Some(own.raw_os_error()) == error.raw_os_error()) {
         static TOLD: Once = Once::new();
         TOLD.call_once(|| {
-            tracing::warn!(%error, "checks cannot connect; the node needs more open files or local ports");
+            tracing::warn!(%error, "health checks cannot connect: the node is out of file descriptors or local ports");
         });
         return DialError::Denied;
     }

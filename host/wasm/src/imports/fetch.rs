@@ -1,6 +1,8 @@
-//! `fetch`: one HTTP/1.1 exchange, without redirects. A health check talks to its target, and to those URLs in the
-//! settings its manifest names whose addresses are granted; a lookup talks to the URLs that its manifest names.
-//! Headers may refer to secrets that the guest is not told.
+//! The `fetch` interface: one HTTP/1.1 request, without redirects.
+//!
+//! A health check may fetch its target, and the URLs in the settings that its manifest names if their
+//! addresses are granted. A lookup may fetch the URLs that its manifest names. Headers may reference secrets
+//! that are hidden from the guest.
 
 mod destination;
 mod request;
@@ -37,7 +39,7 @@ impl From<SettingProblem> for SecureError {
     }
 }
 
-/// Of an exchange without wishes.
+/// Converts the error of a request made without TLS options.
 fn plainly(error: SecureError) -> FetchError {
     match error {
         SecureError::Failed(error) => error,
@@ -87,7 +89,7 @@ impl Host for GuestState {
 }
 
 impl GuestState {
-    /// In traces all are `fetch.send`, with `tls` when it was wished.
+    /// Handles all `fetch` functions. Traces record them as `fetch.send`, with `tls` if options were given.
     async fn answer(
         &mut self,
         endpoint: Option<String>,
@@ -138,16 +140,15 @@ impl GuestState {
     }
 }
 
-/// A request that is ready to be sent.
 struct Sending {
     destination: Destination,
     request: Outgoing,
-    /// when the guest has had enough; none when it waits until its call ends
+    /// The guest's own timeout. `None` waits until the call's deadline.
     ends: Option<Instant>,
 }
 
 impl CallState {
-    /// One exchange with the target of the running check.
+    /// Sends one request to the target of the current check.
     pub(crate) async fn ask_target(
         &mut self,
         request: Request,
@@ -169,7 +170,7 @@ impl CallState {
         self.take_connection().ok_or(FetchError::Denied)?;
         self.take_traffic(request.body.len() as u64).ok_or(FetchError::Denied)?;
         let limit = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
-        // the end of the call is its time limit
+        // The call's deadline is the timeout.
         let ends = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
         let request = prepare(&destination, request)?;
         Ok(Sending { destination, request, ends })
@@ -178,14 +179,14 @@ impl CallState {
     async fn exchange(&mut self, sending: Sending, wanted: Wanted) -> Answer {
         let Sending { destination, request, ends } = sending;
         let most = destination.most;
-        // nothing can be read in a status
+        // A status code cannot leak a secret.
         let unsealed = self.unsealed.as_deref().filter(|_| wanted == Wanted::All);
-        // a secret that the bound cuts through is found as well
+        // Read past the limit so that a secret straddling it is still redacted.
         let longest = unsealed.map_or(0, Unsealed::longest);
         let read = (wanted == Wanted::All).then_some(most + longest);
         let mut answer = match (destination.tls, destination.host) {
-            // what most checks do, hundreds of times a second: without a task of its own. Boxed, here and below: it
-            // would otherwise be copied with every exchange
+            // Hot path for most checks, hundreds of times per second: no separate task. Boxed here and below
+            // to avoid copying the future on every request.
             (None, Peer::Addresses(addresses)) => {
                 self.wait(within(ends, Box::pin(plain(addresses, request, read)))).await?
             }
@@ -200,19 +201,20 @@ impl CallState {
         answer
     }
 
-    /// Waits for something in a task of its own: TLS and DNS want more stack than a guest's fiber has (trap 9).
+    /// Awaits a future in a separate task, because TLS and DNS need more stack than a guest's fiber has
+    /// (pitfall 9).
     async fn outside<T: Send + 'static>(
         &mut self,
         ends: Option<Instant>,
         what: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, FetchError> {
-        #[allow(clippy::disallowed_methods, reason = "ends with the guest's call, which has a deadline")]
+        #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
         let task = AbortOnDrop(tokio::spawn(what));
         let answer = self.wait(within(ends, task.finish())).await?;
-        answer.ok_or_else(|| FetchError::Other("broken off".into()))
+        answer.ok_or_else(|| FetchError::Other("aborted".into()))
     }
 
-    /// Where the request goes, as far as the manifest says.
+    /// Determines the destination of a request, as permitted by the manifest.
     fn destination(
         &mut self,
         endpoint: Option<&str>,
@@ -242,11 +244,11 @@ impl CallState {
                         Ok(Destination { tls: Some(tls), ..place })
                     }
                     (None, None) => Ok(place),
-                    // who wishes TLS never gets less
+                    // Never downgrade a request that asked for TLS.
                     (None, Some(_)) => Err(wrong_url("must begin with https://").into()),
                 }
             }
-            // it may, but there is none
+            // Granted, but the setting is empty.
             Some(None) => {
                 self.refuse_withheld();
                 Err(FetchError::Denied.into())
@@ -258,7 +260,7 @@ impl CallState {
         }
     }
 
-    /// Puts secrets into the headers that refer to them.
+    /// Replaces secret references in the headers with their values.
     fn fill_in(&mut self, request: &mut Request) -> Result<(), FetchError> {
         for (_, value) in &mut request.headers {
             match sealed_secrets::fill(self.unsealed.as_deref(), value) {
@@ -278,7 +280,7 @@ impl CallState {
 }
 
 impl GuestState {
-    /// The exchange itself. A check's first one is kept as its opening.
+    /// Performs the request, recording a check's first one as its prefix.
     async fn fetch(
         &mut self,
         endpoint: Option<&str>,
@@ -309,12 +311,13 @@ impl GuestState {
             let (destination, ends) = (sending.destination, sending.ends);
             sending.destination = Box::pin(self.within_grants(destination, ends)).await?;
         }
-        // else the target itself; or a lookup's endpoint, which is the caller's word and never a plugin's default
+        // Otherwise this is the target, or a lookup's endpoint, which comes from the caller and never from a
+        // plugin's default.
         self.call.exchange(sending, wanted).await
     }
 
-    /// The addresses that the endpoint of a health check stands for now, without those that are not granted. They are
-    /// what is dialled: the name is not looked up again.
+    /// Resolves a health check's endpoint and drops the addresses that are not granted. The result is dialled
+    /// without a second lookup, which prevents DNS rebinding.
     async fn within_grants(
         &mut self,
         destination: Destination,
@@ -349,7 +352,7 @@ impl GuestState {
     }
 }
 
-/// Takes the secrets that were sent out of what came back.
+/// Redacts the secrets that were sent from the response.
 fn strike(unsealed: &Unsealed, response: &mut Response, most: usize) {
     for (name, value) in &mut response.headers {
         (*name, *value) = (unsealed.strike_text(name), unsealed.strike_text(value));

@@ -1,4 +1,4 @@
-//! `files`: the files that the manifest names, below one folder, read-only.
+//! The `files` interface: read-only access to the files that the manifest names, within one directory.
 
 use crate::bindings::since_v0_1_4::files::{Content, FileError, Host};
 use crate::policy::call_scope::Reach;
@@ -14,7 +14,6 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Bytes of the largest file that is read.
 const MAX_FILE: u64 = 1 << 20;
 
 impl Host for GuestState {
@@ -30,7 +29,7 @@ impl Host for GuestState {
                 let reading = tokio::task::spawn_blocking(move || read_below(&folder.path, &name));
                 self.call.wait(reading).await.unwrap_or(Err(FileError::Unreadable))
             }
-            // no line of the manifest would help; the caller knows which one does
+            // No manifest change would help; the caller supplies the hint.
             Reach::Lookup(folder, ..) if folder.withheld.contains(&name) => {
                 self.call.refuse_withheld();
                 Err(FileError::Denied)
@@ -51,7 +50,7 @@ impl Host for GuestState {
     }
 }
 
-/// Reads `folder`/`name`, wherever symbolic links lead, as long as it is below `folder`.
+/// Reads `dir`/`name`, following symbolic links only if they resolve within `dir`.
 fn read_below(folder: &Path, name: &str) -> Result<Content, FileError> {
     let plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
     if !plain || name.contains('\0') {
@@ -62,7 +61,7 @@ fn read_below(folder: &Path, name: &str) -> Result<Content, FileError> {
     if !path.starts_with(&folder) {
         return Err(FileError::Denied);
     }
-    // a pipe would never end to open
+    // Opening a FIFO would block forever.
     if !path.metadata().map_err(file_error)?.is_file() {
         return Err(FileError::Unreadable);
     }
@@ -109,7 +108,7 @@ mod tests {
             assert_eq!(read(name), Err(denied.clone()), "{name:?}");
         }
         assert_eq!(read("sub/list"), Ok(b"yes".to_vec()));
-        assert_eq!(read("inside"), Ok(b"yes".to_vec()), "a link inside the folder is the operator's own");
+        assert_eq!(read("inside"), Ok(b"yes".to_vec()), "links within the directory are allowed");
         assert_eq!(read("absent"), Err(format!("{:?}", FileError::Missing)));
         assert_eq!(read("sub"), Err(format!("{:?}", FileError::Unreadable)));
     }

@@ -1,4 +1,4 @@
-//! The beginning of a check, made by the host before an instance is taken (see `opening`).
+//! Executes the cached prefix of a probe on the host, before an instance is taken (see `ProbeReplayCache`).
 
 use super::dial::{connect, read, secure, write};
 use crate::bindings::since_v0_1_4::dial::DialError;
@@ -9,7 +9,7 @@ use crate::sandbox::guest_state::CallState;
 use crate::sandbox::probe_replay::{Move, Opening, Reply};
 use std::collections::VecDeque;
 
-/// Makes the moves that are known, until one of them fails.
+/// Executes the cached host calls until one fails.
 pub(crate) async fn play(call: &mut CallState) {
     let Opening::Known(known) = std::mem::take(&mut call.opening) else { return };
     let (on_kept, moves) = known.beginning();
@@ -23,7 +23,7 @@ pub(crate) async fn play(call: &mut CallState) {
             break;
         }
     }
-    // the guest's time begins now
+    // The guest's CPU time starts now.
     call.credit = false;
     call.opening = Opening::made(known, replies, connection);
 }
@@ -36,13 +36,13 @@ async fn make(call: &mut CallState, one: &Move, connection: &mut Option<Connecti
         }
         (Move::Fetch(request, wanted, how), _) => {
             let asked = call.ask_target(Request::clone(request), *wanted, how.as_ref());
-            // boxed: it is larger than all others
+            // Boxed because this future is larger than all others.
             Reply::Fetched(Box::new(Box::pin(asked).await))
         }
         (Move::Write(bytes), Some(connection)) => Reply::Written(write(call, connection, bytes).await),
         (Move::Read(max), Some(connection)) => Reply::Read(read(call, connection, *max).await),
         (Move::Secure(how), Some(connection)) => Reply::Secured(secure(call, connection, how).await),
-        // an opening begins with its connection
+        // A prefix always starts with its connection.
         (Move::Write(_), None) => Reply::Written(Err(DialError::Closed)),
         (Move::Read(_), None) => Reply::Read(Err(DialError::Closed)),
         (Move::Secure(_), None) => Reply::Secured(Err(DialError::Closed.into())),

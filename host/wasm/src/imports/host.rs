@@ -1,4 +1,4 @@
-//! `host`: the log and the time that is left.
+//! The `host` interface: logging and the remaining time.
 
 use crate::bindings::since_v0_1_4::host::{Host, Level};
 use crate::sandbox::guest_state::GuestState;
@@ -7,7 +7,7 @@ use crate::trace::Turn;
 use crate::trace::json::Never;
 use serde_json::json;
 
-/// Bytes of a log line that are kept.
+/// Maximum length of a log line, in bytes.
 const LINE: usize = 512;
 
 impl Host for GuestState {
@@ -25,7 +25,7 @@ impl Host for GuestState {
             tape.logged(&message);
         }
         if level == Level::Error {
-            // what a guest cannot write to a standard error that its language has stubbed
+            // Substitute for standard error in languages that stub it out.
             self.stderr.add(format!("{message}\n").as_bytes());
         }
         if self.call.log_lines == 0 {
@@ -34,10 +34,10 @@ impl Host for GuestState {
         self.call.log_lines -= 1;
         let (plugin, message) = (&*self.plugin, sanitize::one_line(&message, LINE));
         match level {
-            Level::Debug => tracing::debug!(plugin, message, "plugin says"),
-            Level::Info => tracing::info!(plugin, message, "plugin says"),
-            Level::Warn => tracing::warn!(plugin, message, "plugin says"),
-            Level::Error => tracing::error!(plugin, message, "plugin says"),
+            Level::Debug => tracing::debug!(plugin, message, "plugin log"),
+            Level::Info => tracing::info!(plugin, message, "plugin log"),
+            Level::Warn => tracing::warn!(plugin, message, "plugin log"),
+            Level::Error => tracing::error!(plugin, message, "plugin log"),
         }
         if self.call.trace.is_some() {
             self.call.note("host.log", tokio::time::Instant::now(), || message);

@@ -1,4 +1,4 @@
-//! `names`: DNS records of the names that settings hold and the manifest grants.
+//! The `names` interface: DNS lookups of the names in settings that the manifest grants.
 
 use crate::bindings::since_v0_1_4::names::{Host, NameError, Service};
 use crate::net::dns::{self, DnsError};
@@ -16,17 +16,16 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Records that one call gives.
+/// Maximum number of records per call.
 const MAX_RECORDS: usize = 1024;
-/// Targets of services that are looked up because their addresses did not come along.
+/// Maximum number of SRV targets resolved separately because the response lacked their addresses.
 const MAX_TARGETS: usize = 64;
 
 type Answer<T> = Result<T, NameError>;
 
-/// What servers told.
 struct Told<T> {
     records: Vec<T>,
-    /// no server would say whether there are IPv6 addresses, too
+    /// An AAAA query failed, so IPv6 addresses may be missing.
     lacks_ipv6: bool,
 }
 
@@ -70,15 +69,15 @@ impl GuestState {
             Err(error) => Err(error),
             Ok((name, server)) => {
                 let limit = self.call.remaining() + Duration::from_secs(1);
-                // in a task of its own: messages are taken apart on more stack than a fiber has (trap 9)
+                // Use a separate task: parsing DNS messages needs more stack than a fiber has (pitfall 9).
                 #[allow(
                     clippy::disallowed_methods,
-                    reason = "ends with the guest's call, which has a deadline"
+                    reason = "aborted with the guest call, which has a deadline"
                 )]
                 let task = AbortOnDrop(tokio::spawn(ask(server, name)));
                 match self.call.wait(tokio::time::timeout(limit, task.finish())).await {
                     Err(_) => Err(NameError::TimedOut),
-                    Ok(None) => Err(NameError::Other("broken off".into())),
+                    Ok(None) => Err(NameError::Other("aborted".into())),
                     Ok(Some(answer)) => answer.map(|told| {
                         self.call.lacks_ipv6 |= told.lacks_ipv6;
                         told.records
@@ -94,7 +93,7 @@ impl GuestState {
         Ok(answer)
     }
 
-    /// The name in a setting, and whom to ask. Counts as a connection of the call.
+    /// Returns the name in a setting and the server to query. Counts toward the call's connection limit.
     fn allowed(&mut self, key: &str) -> Answer<(String, Option<SocketAddr>)> {
         let Reach::Lookup(_, _, names) = &self.call.reach else { return Err(NameError::Denied) };
         let Some(name) = names.by_key.get(key).cloned() else {
@@ -104,7 +103,7 @@ impl GuestState {
         };
         let server = names.server;
         let Some(name) = name else {
-            // it may, but there is none
+            // Granted, but the setting is empty.
             self.call.refuse_withheld();
             return Err(NameError::Denied);
         };

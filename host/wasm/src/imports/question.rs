@@ -1,4 +1,5 @@
-//! `question`: what a check is asked, as far as it looks at it. It is part of a trace's head, so no trace has these calls.
+//! The `question` interface: on-demand access to a check's input. The input is in the trace header, so these
+//! calls are not recorded.
 
 use crate::bindings::since_v0_1_4::question::{self, Host};
 use crate::input::requests::Question;

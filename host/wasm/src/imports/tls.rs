@@ -1,4 +1,4 @@
-//! `tls`: wishes are noted here, and looked at when there is a handshake. None of it is a call of its own in traces.
+//! The `tls` interface: collects TLS options for a later handshake. These calls are not recorded in traces.
 
 use crate::bindings::since_v0_1_4::tls::{Host, HostWishes};
 use crate::net::tls::Wishes;

@@ -1,88 +1,88 @@
-//! The list that a push filter narrows, and whoever it is for.
+//! Inputs of a push filter: the instance list and the subscriber.
 
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Labels that one answer may depend on.
+/// Maximum number of labels that one selection may depend on.
 const MAX_LABELS: usize = 64;
 
-/// A column of a list: values once, then one code per instance. Code 0 has no value, code n has `values[n - 1]`.
+/// A dictionary-encoded column of an instance list. Code 0 means no value; code n means `values[n - 1]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Column {
-    /// the distinct values
+    /// Distinct values.
     pub values: Vec<String>,
-    /// one for each instance, in the list's order
+    /// One code per instance, in list order.
     pub codes: Vec<u32>,
 }
 
 /// One instance of a list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Candidate {
-    /// instance id
+    /// Instance ID.
     pub id: String,
-    /// address
+    /// Instance address.
     pub address: String,
-    /// port
+    /// Instance port.
     pub port: u16,
-    /// cluster
+    /// Service cluster.
     pub cluster: String,
-    /// weight
+    /// Load-balancing weight.
     pub weight: f64,
-    /// bit 0 healthy, bit 1 enabled, bit 2 ephemeral
+    /// Flags: bit 0 healthy, bit 1 enabled, bit 2 ephemeral.
     pub state: u8,
-    /// metadata, overlay included
+    /// Metadata, including the overlay.
     pub metadata: Vec<(String, String)>,
 }
 
-/// The instances of one service, column by column. Columns come in `Arc`s so that they can be made once for a
-/// snapshot and kept with it.
+/// Columnar view of a service's instances. Columns are `Arc`s so that they can be built once per snapshot and
+/// cached with it.
 pub trait Candidates: Send + Sync {
-    /// how many there are
+    /// Returns the number of instances.
     fn count(&self) -> u32;
-    /// one metadata key of all instances
+    /// Returns the value of one metadata key for all instances.
     fn metadata(&self, key: &str) -> Arc<Column>;
-    /// clusters of all instances
+    /// Returns the clusters of all instances.
     fn clusters(&self) -> Arc<Column>;
-    /// addresses of all instances
+    /// Returns the addresses of all instances.
     fn addresses(&self) -> Arc<[String]>;
-    /// ports of all instances
+    /// Returns the ports of all instances.
     fn ports(&self) -> Arc<[u16]>;
-    /// weights of all instances
+    /// Returns the weights of all instances.
     fn weights(&self) -> Arc<[f64]>;
-    /// states of all instances: bit 0 healthy, bit 1 enabled, bit 2 ephemeral
+    /// Returns the flags of all instances: bit 0 healthy, bit 1 enabled, bit 2 ephemeral.
     fn states(&self) -> Arc<[u8]>;
-    /// one whole instance; none past the end
+    /// Returns one instance, or `None` if `index` is out of range.
     fn instance(&self, index: u32) -> Option<Candidate>;
 }
 
-/// Who will be sent the list.
+/// The subscriber that receives the list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FilterSubscriber {
-    /// IP address
+    /// IP address.
     pub address: String,
-    /// application name, may be empty
+    /// Application name; may be empty.
     pub app: String,
-    /// client and version, may be empty
+    /// Client name and version; may be empty.
     pub agent: String,
-    /// labels of the subscriber
+    /// Subscriber labels.
     pub labels: BTreeMap<String, String>,
 }
 
-/// What the filter wanted to know of the subscriber, with the answers it got: to any subscriber of which the same is
-/// true it would have answered the same.
+/// The subscriber attributes that a filter read, with their values. Its selection is valid for any subscriber
+/// with the same values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Asked {
-    /// the address, if it was asked
+    /// The address, if read.
     pub address: Option<String>,
-    /// the application, if it was asked
+    /// The application name, if read.
     pub app: Option<String>,
-    /// the agent, if it was asked
+    /// The agent, if read.
     pub agent: Option<String>,
-    /// the labels that were asked
+    /// The labels that were read.
     pub labels: BTreeMap<String, Option<String>>,
 }
 
 impl Asked {
-    /// Whether `subscriber` would have given the same answers.
+    /// Returns whether `subscriber` has the same values for all attributes read.
     pub fn same_for(&self, subscriber: &FilterSubscriber) -> bool {
         let same = |asked: &Option<String>, is: &String| asked.as_ref().is_none_or(|asked| asked == is);
         same(&self.address, &subscriber.address)
@@ -91,7 +91,7 @@ impl Asked {
             && self.labels.iter().all(|(key, asked)| subscriber.labels.get(key) == asked.as_ref())
     }
 
-    /// Bytes of text in it.
+    /// Returns the total length of the strings, in bytes.
     pub fn text_len(&self) -> usize {
         let asked = [&self.address, &self.app, &self.agent].into_iter().flatten().map(String::len);
         let labels = self.labels.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, String::len));
@@ -114,7 +114,7 @@ pub enum View {}
 #[allow(unreachable_pub, reason = "the generated traits that name it are `pub`")]
 pub enum Subscriber {}
 
-/// What a filter's call looks at.
+/// Data visible to a filter call.
 pub(crate) struct FilterView {
     pub(crate) candidates: Arc<dyn Candidates>,
     pub(crate) subscriber: FilterSubscriber,
@@ -135,7 +135,7 @@ mod tests {
         let mut asked = Asked::default();
         asked.note_label("zone".into(), Some("a".into())).unwrap();
         assert!(asked.same_for(&subscriber("10.0.0.1", Some("a"))));
-        assert!(asked.same_for(&subscriber("10.0.0.2", Some("a"))), "the address was not asked");
+        assert!(asked.same_for(&subscriber("10.0.0.2", Some("a"))), "the address was not read");
         assert!(!asked.same_for(&subscriber("10.0.0.1", Some("b"))));
         assert!(!asked.same_for(&subscriber("10.0.0.1", None)));
         asked.address = Some("10.0.0.1".into());

@@ -1,13 +1,13 @@
-//! Secrets as they can be recognised, and struck out.
+//! Detection and redaction of secrets.
 //!
-//! What a plugin sends may hold its secrets in forms that nobody can foresee (hashed, scrambled, compressed), so as soon
-//! as a setting holds one, nothing that the plugin sends is written down. What comes back is, with every form of the
-//! secret that can be recognised struck out.
+//! A plugin may send its secrets in unpredictable encodings (hashed, scrambled, compressed), so no outgoing
+//! data is recorded if any setting holds a secret. Incoming data is recorded with all recognisable encodings
+//! redacted.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use serde_json::Value;
 
-/// The secrets of one call. Shows nowhere: it has no `Debug`.
+/// Redacts the secrets of one call. Deliberately not `Debug`.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets {
     forms: Vec<Vec<u8>>,
@@ -18,27 +18,27 @@ impl Secrets {
     pub(crate) fn of(values: impl IntoIterator<Item = String>) -> Self {
         let values: Vec<String> = values.into_iter().filter(|value| !value.is_empty()).collect();
         let mut forms: Vec<_> = values.iter().flat_map(|value| forms(value)).collect();
-        // the longest first: a form may be part of another
+        // Longest first, because one pattern may contain another.
         forms.sort_by_key(|form| std::cmp::Reverse(form.len()));
         Self { withhold: !values.is_empty(), forms }
     }
 
-    /// For a replay: what was withheld is not compared.
+    /// Creates a redactor for a replay, in which withheld data is not compared.
     pub(crate) fn withheld(was: bool) -> Self {
         Self { forms: Vec::new(), withhold: was }
     }
 
-    /// Something that the plugin sent.
+    /// Returns the value to record for outgoing data.
     pub(crate) fn sent(&self, value: Value) -> Value {
         if self.withhold { serde_json::json!({"withheld": true}) } else { value }
     }
 
-    /// `text` with every form of a secret struck out.
+    /// Returns `text` with all secrets redacted.
     pub(crate) fn strike_text(&self, text: &str) -> String {
         String::from_utf8_lossy(&self.strike(text.as_bytes())).into_owned()
     }
 
-    /// `bytes` with every form of a secret struck out; the length stays.
+    /// Returns `bytes` with all secrets redacted, preserving the length.
     pub(crate) fn strike(&self, bytes: &[u8]) -> Vec<u8> {
         let mut struck = bytes.to_vec();
         for form in &self.forms {
@@ -51,12 +51,12 @@ impl Secrets {
         struck
     }
 
-    /// Bytes of the longest form.
+    /// Returns the length of the longest pattern, in bytes.
     pub(crate) fn longest(&self) -> usize {
         self.forms.first().map_or(0, Vec::len)
     }
 
-    /// Whether `text` holds a form of a secret.
+    /// Returns whether `text` contains a secret in any known encoding.
     pub(crate) fn is_in(&self, text: &str) -> bool {
         self.forms.iter().any(|form| find(text.as_bytes(), form).is_some())
     }
@@ -66,7 +66,7 @@ fn find(bytes: &[u8], form: &[u8]) -> Option<usize> {
     bytes.windows(form.len()).position(|window| window == form)
 }
 
-/// The ways in which a protocol is likely to show a text.
+/// Returns the encodings in which a protocol is likely to echo `value`.
 fn forms(value: &str) -> Vec<Vec<u8>> {
     let bytes = value.as_bytes();
     let hex = hex::encode(bytes);
@@ -85,14 +85,15 @@ fn forms(value: &str) -> Vec<Vec<u8>> {
     forms
 }
 
-/// What base64 makes of `bytes` behind `offset` others, without the digits that depend on the neighbours.
+/// Returns the base64 encoding of `bytes` at `offset` in a longer input, without the digits that depend on
+/// adjacent bytes.
 fn base64_inside(bytes: &[u8], offset: usize) -> Option<Vec<u8>> {
     let padded: Vec<u8> = std::iter::repeat_n(0, offset).chain(bytes.iter().copied()).collect();
     let digits = STANDARD_NO_PAD.encode(&padded);
     let first = (offset * 8).div_ceil(6);
     let last = padded.len() * 8 / 6;
     let inside = digits.get(first..last)?;
-    // fewer would strike out much that is no secret
+    // A shorter pattern would match too much other text.
     (inside.len() >= 4).then(|| inside.as_bytes().to_vec())
 }
 

@@ -1,4 +1,4 @@
-//! What plugins are asked.
+//! Inputs of plugin calls.
 
 use crate::input::candidates::{Candidates, FilterSubscriber};
 use crate::input::sealed_secrets::Sealed;
@@ -8,92 +8,93 @@ use muster_core::{
 };
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
-/// One check of one instance.
+/// Input of one probe of one instance.
 #[derive(Clone, Debug)]
 pub struct CheckCall {
-    /// who is looked at; the guest sees it
+    /// The instance to probe. Visible to the guest.
     pub target: Arc<Target>,
-    /// the only address that the guest can reach, unless its manifest asks for more and the operator grants it
+    /// The only address that the guest can reach, unless its manifest requests more and the operator grants
+    /// it.
     pub reach: SocketAddr,
-    /// settings with their secrets resolved; defaults need not be filled in
+    /// Settings with secrets resolved. Defaults may be omitted.
     pub settings: Arc<Settings>,
-    /// wall time; the manifest may allow less
+    /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,
-    /// whether to record what the guest asked of the host
+    /// Whether to record the guest's host calls.
     pub trace: bool,
 }
 
-/// What a check is asked, as far as it looks at it.
+/// Input of a check, which the guest reads on demand.
 pub(crate) struct Question {
     pub(crate) target: Arc<Target>,
     pub(crate) settings: Arc<Settings>,
-    /// has the defaults of what was left out
+    /// Supplies the defaults of omitted settings.
     pub(crate) descriptor: Arc<Descriptor>,
     pub(crate) sealed: Sealed,
 }
 
-/// The node that asks.
+/// The node that performs a lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ThisNode {
-    /// the address that other members know it by
+    /// Address advertised to other members.
     pub address: String,
-    /// its main port
+    /// Main port.
     pub port: u16,
-    /// whether it was started to be alone
+    /// Whether it was started in standalone mode.
     pub standalone: bool,
 }
 
-/// A folder, and the files in it that may be read if the manifest names them too.
+/// A directory and the files in it that may be read if the manifest also names them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LookupFiles {
-    /// nothing outside is read, wherever links lead
+    /// Nothing outside this directory is read, even through symbolic links.
     pub folder: PathBuf,
-    /// paths relative to it
+    /// Paths relative to the directory.
     pub names: Vec<String>,
 }
 
-/// Names that may be looked up in DNS, and where.
+/// DNS names that may be resolved, and the server to use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LookupNames {
-    /// keys of the settings that hold them, if the manifest names those too
+    /// Keys of the settings that hold the names. The manifest must also name them.
     pub keys: Vec<String>,
-    /// the server to ask; none means those of `/etc/resolv.conf`
+    /// DNS server. `None` uses those in `/etc/resolv.conf`.
     pub server: Option<SocketAddr>,
 }
 
-/// One question to a lookup.
+/// Input of one member lookup.
 #[derive(Clone, Debug)]
 pub struct LookupCall {
-    /// who asks
+    /// The calling node.
     pub node: ThisNode,
-    /// settings with their secrets resolved. Defaults need not be filled in, but grant nothing: a URL or a name that only
-    /// the plugin names is not asked
+    /// Settings with secrets resolved. Defaults may be omitted and grant nothing: a URL or name that only the
+    /// plugin supplies is never queried.
     pub settings: Arc<Settings>,
-    /// what the last answer gave
+    /// Cookie from the previous result.
     pub cookie: Option<Vec<u8>>,
-    /// files that may be read
+    /// Files that may be read.
     pub files: LookupFiles,
-    /// keys of the settings whose URL may be asked if the manifest names them too
+    /// Keys of the settings whose URL may be fetched if the manifest also names them.
     pub endpoints: Vec<String>,
-    /// names that may be looked up
+    /// Names that may be resolved.
     pub names: LookupNames,
-    /// what would grant the places that only the plugin names; said when it asked for one of them and gave up
+    /// How to grant the resources that only the plugin names. Reported if it fails after being denied one.
     pub lacking: Option<String>,
-    /// wall time; the manifest may allow less
+    /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,
 }
 
-/// One question to a filter.
+/// Input of one push-filter call.
 #[derive(Clone)]
 pub struct FilterCall {
-    /// whose list it is
+    /// The service whose list is filtered.
     pub service: ServiceKey,
-    /// who will be sent it
+    /// The recipient of the list.
     pub subscriber: FilterSubscriber,
-    /// the list
+    /// The instance list.
     pub candidates: Arc<dyn Candidates>,
-    /// settings; defaults need not be filled in
+    /// Settings. Defaults may be omitted.
     pub settings: Arc<Settings>,
-    /// wall time; the manifest may allow less
+    /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,
 }

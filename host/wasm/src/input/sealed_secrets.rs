@@ -1,8 +1,8 @@
-//! Secrets that a guest uses and never sees: where a setting holds one, it is told `${secret.KEY}`, and the host puts
-//! the secret into the headers of the requests that hold that text.
+//! Sealed secrets, which a guest uses without seeing them. It receives the placeholder `${secret.KEY}`, and
+//! the host substitutes the secret in request headers.
 //!
-//! What a server answers is looked through as well, since many show what they were sent. A server that means to tell the
-//! guest can do so in a form that nobody knows; it has the secret anyway.
+//! Responses are redacted, since many servers echo what they receive. A malicious server can still leak the
+//! secret in an unknown encoding, but it has the secret anyway.
 
 use crate::input::redaction::Secrets;
 use muster_core::plugin::{Descriptor, Settings};
@@ -11,40 +11,39 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-/// Before and behind the key.
 const OPEN: &str = "${secret.";
 const CLOSE: char = '}';
-/// Bytes of a secret that is looked for in answers: shorter ones would strike out much that is no secret.
+/// Minimum length of a secret that is redacted from responses. Shorter ones would match too much other text.
 const SHORTEST: usize = 4;
 
-/// The sealed settings of a plugin, each with what its guest is told instead.
+/// The sealed settings of a plugin, each with its placeholder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sealed(Arc<BTreeMap<String, String>>);
 
 impl Sealed {
-    /// Those that the manifest names.
+    /// Seals the settings that the manifest names.
     ///
     /// # Errors
-    /// A key that is not that of a secret setting.
+    /// Fails if a key is not a secret setting.
     pub(crate) fn new(keys: &[String], descriptor: &Descriptor) -> Result<Self, String> {
         let known = |key: &String| descriptor.secrets().any(|secret| secret == key);
         match keys.iter().find(|key| !known(key)) {
-            Some(key) => Err(format!("grants.sealed-secrets: it has no secret setting {key:?}")),
+            Some(key) => Err(format!("grants.sealed-secrets: the plugin has no secret setting {key:?}")),
             None => Ok(Self(Arc::new(keys.iter().map(|key| (key.clone(), reference(key))).collect()))),
         }
     }
 
-    /// What the guest is told in place of the setting `key`; none when it is told the setting itself.
+    /// Returns the placeholder for the setting `key`, or `None` if it is not sealed.
     pub(crate) fn told(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }
 
-    /// Whether the guest sees every secret of this plugin only in this form.
+    /// Returns whether all of the plugin's secrets are sealed.
     pub(crate) fn has_all(&self, descriptor: &Descriptor) -> bool {
         descriptor.secrets().all(|secret| self.0.contains_key(secret))
     }
 
-    /// What a call with these settings needs; none when nothing is sealed.
+    /// Returns the secret values for a call with these settings, or `None` if nothing is sealed.
     pub(crate) fn of_call(&self, settings: &Settings) -> Option<Box<Unsealed>> {
         if self.0.is_empty() {
             return None;
@@ -56,55 +55,56 @@ impl Sealed {
     }
 }
 
-/// The sealed secrets of one call. Shows nowhere: it has no `Debug`.
+/// Values of the sealed secrets for one call. Deliberately not `Debug`.
 pub(crate) struct Unsealed {
     values: BTreeMap<String, String>,
     sealed: Sealed,
-    /// made when there is an answer to look through
+    /// Built on the first response.
     secrets: OnceLock<Secrets>,
 }
 
-/// A reference that cannot be followed.
+/// A reference that cannot be resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NoSecret {
-    /// what it refers to
+    /// The referenced key.
     pub(crate) key: String,
-    /// the plugin may use it, but the settings do not have it
+    /// The plugin may use the secret, but it is not set.
     pub(crate) is_granted: bool,
 }
 
 impl Unsealed {
-    /// The keys that the manifest names.
+    /// Returns the keys that the manifest names.
     pub(crate) fn keys(&self) -> Vec<String> {
         self.sealed.0.keys().cloned().collect()
     }
 
-    /// Those that a server can have been sent. What has several lines, as certificates and keys have, fits into no header.
+    /// Returns a redactor for the secrets that can have been sent. Multi-line values, such as certificates
+    /// and keys, cannot be in a header.
     fn secrets(&self) -> &Secrets {
         let sendable = |value: &&String| value.len() >= SHORTEST && !value.contains(['\r', '\n']);
         self.secrets.get_or_init(|| Secrets::of(self.values.values().filter(sendable).cloned()))
     }
 
-    /// Bytes of the longest text that [`Unsealed::strike`] looks for.
+    /// Returns the length of the longest pattern that [`CallSecrets::redact`] searches for.
     pub(crate) fn longest(&self) -> usize {
         self.secrets().longest()
     }
 
-    /// `bytes` without the secrets that can be recognised in them.
+    /// Returns `bytes` with all recognisable secrets redacted.
     pub(crate) fn strike(&self, bytes: &[u8]) -> Vec<u8> {
         self.secrets().strike(bytes)
     }
 
-    /// `text` without them.
+    /// Returns `text` with all recognisable secrets redacted.
     pub(crate) fn strike_text(&self, text: &str) -> String {
         self.secrets().strike_text(text)
     }
 }
 
-/// `text` with the secrets that it refers to.
+/// Replaces the secret references in `text` with their values.
 ///
 /// # Errors
-/// [`NoSecret`], for the first that is not there.
+/// Returns [`MissingSecret`] for the first reference that cannot be resolved.
 pub(crate) fn fill(unsealed: Option<&Unsealed>, text: &str) -> Result<String, NoSecret> {
     let mut filled = String::new();
     let mut rest = text;
@@ -122,7 +122,7 @@ pub(crate) fn fill(unsealed: Option<&Unsealed>, text: &str) -> Result<String, No
     Ok(filled)
 }
 
-/// The settings as the guest gets them: with the defaults of what was left out, and without what is sealed.
+/// Returns the settings passed to the guest: with defaults filled in, and placeholders for sealed secrets.
 pub(crate) fn lower<'a>(
     descriptor: &'a Descriptor,
     sealed: &'a Sealed,
@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(
             filled("${secret.other}"),
             missing("other", false),
-            "what is not sealed is not filled in either"
+            "a secret that is not sealed is not substituted"
         );
         assert_eq!(filled("${secret.}"), missing("", false));
         assert_eq!(fill(None, "${secret.token}"), missing("token", false));

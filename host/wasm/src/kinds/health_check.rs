@@ -1,4 +1,4 @@
-//! A health check, in core's words.
+//! Calls health-check plugins, using the core crate's types.
 
 mod fault_injection;
 
@@ -26,29 +26,30 @@ use muster_core::plugin::{Descriptor, Outcome, SettingProblem, Settings, Target,
 use std::{sync::Arc, time::Duration};
 use wasmtime::Store;
 
-/// Bytes of a verdict's code, of its message and of a fact's key or value.
+/// Maximum length in bytes of a verdict's code, and of its message and each fact's key and value.
 const CODE: usize = 64;
 const MESSAGE: usize = 256;
-/// Whose instances those are that serve calls on a tape: no namespace has such a name.
+/// Tenant of instances that serve recorded or replayed calls. Not a valid namespace name.
 const TAPED: &str = "on a tape";
-/// Facts of one verdict.
+/// Maximum number of facts per verdict.
 const FACTS: usize = 16;
 
-/// A loaded health check. Follows the plugin's newest version, unless it is that of a [`crate::PluginVersion`].
+/// Handle to a loaded health check. Follows the active version, unless obtained from a
+/// [`crate::PluginVersion`].
 #[derive(Clone)]
 pub struct HealthCheck {
     host: Arc<HostInner>,
     of: Of<CheckWorld>,
 }
 
-/// How a check ended.
+/// Result of one probe.
 #[derive(Clone, Debug)]
 pub struct CheckRun {
-    /// a verdict on the target, or what kept the plugin from giving one
+    /// The verdict on the target, or the error that prevented one.
     pub result: Result<Verdict, PluginError>,
-    /// wall time of the call, without the wait for a place
+    /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
-    /// what the guest asked of the host, when that was wanted
+    /// The guest's host calls, if tracing was requested.
     pub trace: Vec<HostCall>,
 }
 
@@ -57,20 +58,20 @@ impl HealthCheck {
         Self { host, of }
     }
 
-    /// What the plugin says it is.
+    /// Returns the plugin's descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
         Arc::clone(&self.of.current().descriptor)
     }
 
-    /// Whether an operator called it off: every call ends at once, without an answer.
+    /// Returns whether an operator has disabled the plugin, so that every call fails immediately.
     pub fn is_called_off(&self) -> bool {
         self.of.current().is_called_off()
     }
 
-    /// What is wrong with the settings: first by the schema, then by the plugin itself. Secrets are not shown to it.
+    /// Validates settings against the schema, then with the plugin. Secrets are masked.
     ///
     /// # Errors
-    /// [`PluginError`]: the plugin could not be asked, or broke.
+    /// Returns [`PluginError`] if the plugin could not be called or failed.
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
@@ -78,10 +79,10 @@ impl HealthCheck {
         Box::pin(async move { validation::validate(&self.host, self.of.current(), settings).await })
     }
 
-    /// Runs the check on the guests' threads.
+    /// Runs the check on the guest threads.
     ///
-    /// A call whose time is up while the guest waits for its target is the target's failure: `failed` with the code
-    /// `timed-out`. Everything else that keeps the guest from a verdict is a [`PluginError`].
+    /// A timeout while the guest waits for its target is the target's failure: `failed` with the code
+    /// `timed-out`. Anything else that prevents a verdict is a [`PluginError`].
     pub fn check(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
         Box::pin(async move {
             let (plugin, learns) = (self.of.current(), self.learns());
@@ -95,20 +96,22 @@ impl HealthCheck {
         })
     }
 
-    /// [`HealthCheck::check`] on the caller's threads, which must be the guests' (see `PluginHost::guest_runtime`).
+    /// Like [`HealthCheck::check`], but on the current thread, which must be a guest thread (see
+    /// `PluginHost::guest_runtime`).
     #[doc(hidden)]
     pub fn check_here(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
         Box::pin(async move { check(&self.of.current(), call, self.learns()).await })
     }
 
-    /// Whether what was learnt of checks is made use of. A version that is on trial has to show what it does.
+    /// Returns whether the probe replay cache is used. A candidate version always executes, so that it can be
+    /// evaluated.
     const fn learns(&self) -> bool {
         matches!(self.of, Of::Newest(_))
     }
 }
 
 async fn check(plugin: &Plugin<CheckWorld>, call: CheckCall, learns: bool) -> CheckRun {
-    // who wants to see what the guest asks sees it ask
+    // A traced call must execute the guest.
     let learns = learns && !call.trace;
     let kept = plugin.kept(&call);
     let mut has_kept = kept.is_some();
@@ -119,7 +122,7 @@ async fn check(plugin: &Plugin<CheckWorld>, call: CheckCall, learns: bool) -> Ch
     }
     if let Some(kept) = report.kept.take() {
         if matches!(report.result, Err(Failure::OutsideTooSlow)) {
-            // nobody asked on it: it was a new connection that is silent, and this one may be dead as well
+            // The pooled connection was not used: a new one timed out, and this one may be dead too.
             has_kept = false;
         } else {
             plugin.keep(&call, kept);
@@ -129,11 +132,11 @@ async fn check(plugin: &Plugin<CheckWorld>, call: CheckCall, learns: bool) -> Ch
         if plugin.openings.give_up() {
             tracing::warn!(
                 plugin = &*plugin.name,
-                "its checks are not pure, as its manifest says: one began otherwise"
+                "plugin is declared pure but a probe deviated from the cached prefix; disabling its replay cache"
             );
         }
         has_kept = false;
-        // with all of its time: what was lost is not the target's fault
+        // Retry with the full deadline: the lost time is not the target's fault.
         report = ask(plugin, &call, Opening::None, None, None, false).await;
     }
     let result = match report.result {
@@ -149,7 +152,7 @@ async fn check(plugin: &Plugin<CheckWorld>, call: CheckCall, learns: bool) -> Ch
     CheckRun { result, took: report.took, trace: report.trace }
 }
 
-/// The same for the plugin's author.
+/// Runs a recorded or replayed check.
 pub(crate) async fn taped(
     plugin: &Plugin<CheckWorld>,
     call: CheckCall,
@@ -168,7 +171,7 @@ async fn ask(
     reuse: bool,
 ) -> Report<Verdict> {
     let request = Request {
-        // an instance that a tape has answered is for nobody else
+        // An instance that has replayed a tape must not serve live calls.
         realm: if reuse { Some(TAPED.into()) } else { plugin.realm(&call.target.namespace) },
         party: Party::of(&call.target.namespace, &call.target.group, &call.target.service),
         reach: Reach::Target(call.reach, urls(plugin, &call.settings)),
@@ -192,24 +195,25 @@ async fn ask(
     call::call(plugin, request, &export).await
 }
 
-/// The URLs beyond the target that it may ask, as far as their places are allowed; none for most checks.
+/// Returns the URLs besides the target that the check may fetch, subject to host grants. `None` for most
+/// checks.
 fn urls(plugin: &Plugin<CheckWorld>, settings: &Settings) -> Option<Arc<Endpoints>> {
     let keys = &plugin.manifest.grants.fetch;
     let named = || endpoints(keys, keys, &plugin.descriptor.with_defaults(settings));
     (!keys.is_empty()).then(named)
 }
 
-/// An old connection may lead nowhere by now, without anybody saying so. It is gone, so the next check is not in doubt.
+/// A pooled connection may have died silently. It has been dropped, so the next probe is conclusive.
 fn silent(took: Duration) -> Verdict {
     let message = format!(
-        "no answer within {} ms on the connection of an earlier check; the next one makes a new one",
+        "no response within {} ms on a reused connection; the next check reconnects",
         took.as_millis()
     );
     Verdict::of_host(Outcome::Inconclusive, "old-connection", message)
 }
 
 fn timed_out(took: Duration) -> Verdict {
-    let message = format!("no answer within {} ms", took.as_millis());
+    let message = format!("no response within {} ms", took.as_millis());
     Verdict::of_host(Outcome::Failed, "timed-out", message)
 }
 
@@ -260,7 +264,7 @@ impl Export<CheckWorld> for Check<'_> {
     }
 }
 
-/// Both worlds have the same words for it, each as types of its own.
+/// Both worlds define identical but distinct verdict types.
 macro_rules! verdict {
     ($wit:ident) => {
         impl From<$wit::Verdict> for Verdict {

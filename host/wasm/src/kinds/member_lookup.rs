@@ -1,4 +1,4 @@
-//! A member lookup, in core's words.
+//! Calls member-lookup plugins, using the core crate's types.
 
 use crate::bindings::since_v0_1_4::member_lookup::exports::muster::plugin::lookup as wit;
 use crate::error::PluginError;
@@ -21,19 +21,19 @@ use muster_core::{
 use std::sync::Arc;
 use wasmtime::Store;
 
-/// Servers that one answer may name.
+/// Maximum number of members in one result.
 const MAX_MEMBERS: usize = 1024;
-/// Bytes that are given back on the next call.
+/// Maximum size in bytes of the cookie passed to the next call.
 const MAX_COOKIE: usize = 4 << 10;
-/// Bounds of the time until the next call, in milliseconds.
+/// Range of the interval until the next call.
 const SOONEST: u32 = 1000;
 const LATEST: u32 = 3_600_000;
-/// Bytes of an address, a key or a value.
+/// Maximum length of an address, key or value, in bytes.
 const MAX_TEXT: usize = 1024;
-/// Metadata pairs of one server.
+/// Maximum number of metadata entries per member.
 const MAX_METADATA: usize = 64;
 
-/// A loaded member lookup. Follows the plugin's newest version.
+/// Handle to a loaded member lookup. Follows the active version.
 #[derive(Clone)]
 pub struct MemberLookup {
     host: Arc<HostInner>,
@@ -45,15 +45,15 @@ impl MemberLookup {
         Self { host, slot }
     }
 
-    /// What the plugin says it is.
+    /// Returns the plugin's descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
         Arc::clone(&self.slot.current().descriptor)
     }
 
-    /// What is wrong with the settings: first by the schema, then by the plugin itself. Secrets are not shown to it.
+    /// Validates settings against the schema, then with the plugin. Secrets are masked.
     ///
     /// # Errors
-    /// [`PluginError`]: the plugin could not be asked, or broke.
+    /// Returns [`PluginError`] if the plugin could not be called or failed.
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
@@ -61,10 +61,10 @@ impl MemberLookup {
         Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
     }
 
-    /// Asks which servers form the cluster.
+    /// Looks up the members of the cluster.
     ///
     /// # Errors
-    /// [`PluginError`]: there is no answer, and the member list stays as it is.
+    /// Returns [`PluginError`] if the call failed. The member list then stays unchanged.
     pub fn find(&self, call: LookupCall) -> BoxFuture<'_, Result<LookupAnswer, PluginError>> {
         Box::pin(async move {
             let plugin = self.slot.current();
@@ -87,7 +87,7 @@ pub(crate) async fn find(
     })
 }
 
-/// The same for the plugin's author.
+/// Runs a recorded or replayed lookup.
 pub(crate) async fn taped(
     plugin: &Plugin<LookupWorld>,
     call: LookupCall,
@@ -108,7 +108,7 @@ async fn ask(
     let (names, withheld) = grants.files.iter().cloned().partition(|name| allowed.contains(name));
     let folder = Folder { path: folder.clone(), names, withheld, lacking: call.lacking.clone() };
     let folder = Arc::new(folder);
-    // without the defaults: a plugin cannot grant itself a place
+    // Exclude defaults, so that a plugin cannot grant itself an endpoint.
     let endpoints = endpoints(&grants.fetch, &call.endpoints, &call.settings);
     let LookupNames { keys, server } = &call.names;
     let names = Names::new(&grants.names, keys, &call.settings, *server);

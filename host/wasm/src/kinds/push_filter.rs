@@ -1,4 +1,4 @@
-//! A push filter, in core's words.
+//! Calls push-filter plugins, using the core crate's types.
 
 use crate::bindings::since_v0_1_4::push_filter::exports::muster::plugin::filter as wit;
 use crate::error::PluginError;
@@ -23,7 +23,7 @@ use muster_core::{
 use std::sync::Arc;
 use wasmtime::{Store, component::Resource};
 
-/// A loaded push filter. Follows the plugin's newest version.
+/// Handle to a loaded push filter. Follows the active version.
 #[derive(Clone)]
 pub struct PushFilter {
     host: Arc<HostInner>,
@@ -35,25 +35,26 @@ impl PushFilter {
         Self { host, slot }
     }
 
-    /// What the plugin says it is.
+    /// Returns the plugin's descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
         Arc::clone(&self.slot.current().descriptor)
     }
 
-    /// What the operator wants to be pushed when the filter fails.
+    /// Returns what to push when the filter fails.
     pub fn on_fault(&self) -> OnFault {
         self.slot.current().manifest.faults.on_fault
     }
 
-    /// Whether an answer may be given again to a subscriber of which [`Asked::same_for`] is true.
+    /// Returns whether a selection may be reused for a subscriber for which [`SubscriberReads::matches`]
+    /// holds.
     pub fn memoise(&self) -> bool {
         self.slot.current().manifest.faults.memoise
     }
 
-    /// What is wrong with the settings: first by the schema, then by the plugin itself. Secrets are not shown to it.
+    /// Validates settings against the schema, then with the plugin. Secrets are masked.
     ///
     /// # Errors
-    /// [`PluginError`]: the plugin could not be asked, or broke.
+    /// Returns [`PluginError`] if the plugin could not be called or failed.
     pub fn validate<'a>(
         &'a self,
         settings: &'a Settings,
@@ -61,10 +62,10 @@ impl PushFilter {
         Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
     }
 
-    /// Asks which instances the subscriber gets. Indices are ascending, none twice, all in range.
+    /// Selects the instances that the subscriber receives. Indices are strictly ascending and in range.
     ///
     /// # Errors
-    /// [`PluginError`]: there is no answer; [`Self::on_fault`] says what follows.
+    /// Returns [`PluginError`] if the call failed; [`Self::on_fault`] says what to push then.
     pub fn select(&self, call: FilterCall) -> BoxFuture<'_, Result<(Selection, Asked), PluginError>> {
         Box::pin(async move {
             let plugin = self.slot.current();
@@ -72,11 +73,11 @@ impl PushFilter {
         })
     }
 
-    /// Runs `task` on the guests' threads, where [`Self::select_here`] may be asked many questions in one go: the way
-    /// there and back costs more than most answers.
+    /// Runs `task` on the guest threads, where it can batch calls to [`Self::select_inline`]. Switching
+    /// threads costs more than most selections.
     ///
     /// # Errors
-    /// [`PluginError`]: a function of the host failed, or the host ends.
+    /// Returns [`PluginError`] if a host function panicked or the host is shutting down.
     pub async fn on_guest_threads<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -85,10 +86,10 @@ impl PushFilter {
         self.host.run(&name, task).await
     }
 
-    /// [`Self::select`] on the caller's threads, which must be the guests'.
+    /// Like [`Self::select`], but on the current thread, which must be a guest thread.
     ///
     /// # Errors
-    /// As there.
+    /// See [`Self::select`].
     pub fn select_here(&self, call: FilterCall) -> BoxFuture<'_, Result<(Selection, Asked), PluginError>> {
         Box::pin(async move { select(&self.slot.current(), call).await })
     }
@@ -103,17 +104,17 @@ pub(crate) async fn select(
     match (report.result, report.reach) {
         (Ok(selection), Reach::Filter(view)) => Ok((selection, view.asked)),
         (Ok(_), _) => {
-            Err(PluginError::WrongAnswer { plugin: plugin(), text: "the list went missing".into() })
+            Err(PluginError::WrongAnswer { plugin: plugin(), text: "the instance list is missing".into() })
         }
         (Err(Failure::Plugin(error)), _) => Err(error),
-        // a filter has nothing outside to wait for
+        // A filter has no I/O to wait for.
         (Err(Failure::OutsideTooSlow | Failure::EndpointTooSlow), _) => {
             Err(PluginError::Deadline { plugin: plugin(), after: report.took })
         }
     }
 }
 
-/// The same for the plugin's author.
+/// Runs a recorded or replayed selection.
 pub(crate) async fn taped(
     plugin: &Plugin<FilterWorld>,
     call: FilterCall,
@@ -162,7 +163,7 @@ impl Export<FilterWorld> for Select<'_> {
         store: &mut Store<GuestState>,
         exports: &crate::bindings::since_v0_1_4::push_filter::PushFilter,
     ) -> wasmtime::Result<Result<Selection, Trouble>> {
-        // a filter has no use for sealed secrets, so its manifest has none
+        // A filter's manifest cannot have sealed secrets.
         let nothing = Sealed::default();
         let settings = lower(self.descriptor, &nothing, self.settings);
         let service = wit::Service {
@@ -170,7 +171,7 @@ impl Export<FilterWorld> for Select<'_> {
             group: self.service.group(),
             name: self.service.name(),
         };
-        // the handles carry nothing, see `imports::candidates`
+        // The handles carry no data; see `imports::candidates`.
         let (who, among) = (Resource::new_borrow(0), Resource::new_borrow(0));
         let answer =
             exports.muster_plugin_filter().call_select(store, service, who, among, &settings).await?;
@@ -200,7 +201,7 @@ mod tests {
         match checked(wit::Selection::Only(indices.to_vec()), count) {
             Ok(_) => None,
             Err(Trouble::Wrong(text)) => Some(text),
-            Err(_) => Some("another trouble".into()),
+            Err(_) => Some("another error".into()),
         }
     }
 

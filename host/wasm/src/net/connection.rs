@@ -1,4 +1,4 @@
-//! A connection to the target of a check, as it goes from hand to hand: from a guest to the next check, and on to another guest.
+//! A connection to a health check's target, which can be pooled and reused by another guest instance.
 
 use crate::net::tls::Plan;
 use muster_base::self_connections;
@@ -23,19 +23,19 @@ pub(crate) async fn connect_tcp(addresses: &[SocketAddr]) -> io::Result<TcpStrea
 #[allow(unreachable_pub, reason = "the generated traits that name it are `pub`")]
 pub struct Connection {
     pub(crate) stream: Stream,
-    /// when a check left it to another one for the first time
+    /// When the connection was first pooled.
     pub(crate) kept_since: Option<Instant>,
 }
 
-/// How far it has come.
+/// Transport state of a connection.
 pub(crate) enum Stream {
-    /// as it was opened
+    /// Plain TCP.
     Plain(TcpStream),
-    /// after `start-tls` or `secure`, with what explains its errors
+    /// After `start-tls` or `secure`, with the context needed to explain errors.
     Tls(Box<TlsStream<TcpStream>>, Plan),
-    /// a handshake failed or was broken off
+    /// A handshake failed or was aborted.
     Broken,
-    /// there is none: a trace answers
+    /// No real connection: responses come from a trace.
     Taped,
 }
 
@@ -44,12 +44,12 @@ impl Connection {
         Self { stream, kept_since: None }
     }
 
-    /// One of a call that a trace answers.
+    /// Creates a placeholder for a replayed call.
     pub(crate) const fn taped() -> Self {
         Self::new(Stream::Taped)
     }
 
-    /// Whether the other end has neither closed it nor said anything that was not read.
+    /// Returns whether the connection is still open and has no unread data.
     pub(crate) fn is_quiet(&self) -> bool {
         let (tcp, is_read) = match &self.stream {
             Stream::Plain(tcp) => (tcp, true),
@@ -59,9 +59,9 @@ impl Connection {
         is_read && matches!(tcp.try_read(&mut [0]), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
     }
 
-    /// Sends a last word, as far as it can be sent at once.
+    /// Sends a final message, as far as possible without blocking.
     pub(crate) fn say(&mut self, last: &[u8]) {
-        // whoever is gone already misses nothing
+        // Best effort: the peer may already be gone.
         let _ = match &mut self.stream {
             Stream::Plain(tcp) => tcp.try_write(last).map(drop),
             Stream::Tls(tls, _) => {
@@ -86,7 +86,6 @@ impl From<TcpStream> for Connection {
     }
 }
 
-/// Writes what can be written without waiting.
 struct AtOnce<'a>(&'a TcpStream);
 
 impl io::Write for AtOnce<'_> {

@@ -1,8 +1,8 @@
-//! Asking a DNS server: A, AAAA and SRV records of a full name, over UDP, and over TCP when the answer does not fit.
+//! DNS stub resolver for A, AAAA and SRV records, over UDP with TCP fallback for truncated responses.
 //!
-//! A stub: it trusts the recursive servers that the machine (or the operator) names, follows no referral, keeps nothing.
-//! Names are full names; `search` of `/etc/resolv.conf` and `/etc/hosts` are not looked at, so that one setting means
-//! one name on every node.
+//! It trusts the recursive servers configured by the system or the operator, follows no referrals and caches
+//! nothing. Names are fully qualified: `search` in `/etc/resolv.conf` and `/etc/hosts` are ignored, so that a
+//! setting resolves identically on every node.
 
 use crate::sanitize::one_line;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE, rdata::RData};
@@ -19,38 +19,36 @@ use tokio::{
     time::timeout,
 };
 
-/// Where the machine's own servers are named.
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// Servers of it that are used. Source: resolv.conf(5), `MAXNS`.
+/// Maximum number of system name servers used. Source: resolv.conf(5), `MAXNS`.
 const MAX_SERVERS: usize = 3;
-/// How often each server is asked. Source: resolv.conf(5), `attempts`.
+/// Number of attempts per server. Source: resolv.conf(5), `attempts`.
 const ROUNDS: usize = 2;
-/// Time for one question to one server.
+/// Timeout of one query to one server.
 const PATIENCE: Duration = Duration::from_millis(1_500);
-/// How long IPv6 addresses are waited for once the others are there, where all of them are wanted: both questions leave
-/// together, so this is time for one that was lost.
+/// Time to wait for AAAA records after the A records arrive, when all addresses are needed. Both queries are
+/// sent together, so this allows for one lost packet.
 pub(crate) const FOR_ALL: Duration = Duration::from_secs(3);
-/// The same where one address is enough. Source: RFC 8305, section 3, "Resolution Delay".
+/// Time to wait for AAAA records when one address suffices. Source: RFC 8305, section 3, "Resolution Delay".
 pub(crate) const FOR_ANY: Duration = Duration::from_millis(50);
-/// Bytes of the largest answer: what TCP can carry.
+/// Maximum response size: the limit of DNS over TCP.
 const MAX_ANSWER: usize = u16::MAX as usize;
-/// Longest name, in its written form. Source: RFC 1035, section 2.3.4.
+/// Maximum length of a name in text form. Source: RFC 1035, section 2.3.4.
 const MAX_NAME: usize = 253;
 
-/// Why there are no records.
+/// Reason why a query returned no records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DnsError {
-    /// no such name, or no records of this kind
+    /// The name does not exist or has no records of this type.
     Missing,
-    /// no server answered
+    /// No server responded.
     TimedOut,
-    /// not a name
+    /// The name is invalid.
     BadName,
-    /// what servers said instead
+    /// Any other server or I/O error.
     Other(String),
 }
 
-/// A record of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Service {
     pub(crate) priority: u16,
@@ -59,25 +57,24 @@ pub(crate) struct Service {
     pub(crate) weight: u16,
 }
 
-/// What a name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Addresses {
-    /// those that servers told, in order
+    /// Sorted addresses.
     pub(crate) known: Vec<IpAddr>,
-    /// no server would say whether there are IPv6 addresses, too
+    /// The AAAA query failed, so IPv6 addresses may be missing.
     pub(crate) lacks_ipv6: bool,
 }
 
-/// The part of an answer that somebody asked for.
+/// The requested records of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Records {
     pub(crate) addresses: Vec<IpAddr>,
     pub(crate) services: Vec<Service>,
-    /// addresses that came along, by name
+    /// Addresses from the additional section, by name.
     pub(crate) along: Vec<(String, IpAddr)>,
 }
 
-/// The servers to ask: the one that is given, or the machine's.
+/// Returns the configured server, or else the system's servers.
 pub(crate) async fn servers(given: Option<SocketAddr>) -> Result<Vec<SocketAddr>, DnsError> {
     if let Some(server) = given {
         return Ok(vec![server]);
@@ -90,12 +87,12 @@ pub(crate) async fn servers(given: Option<SocketAddr>) -> Result<Vec<SocketAddr>
     }
 }
 
-/// The servers that the file names; without one, or without the file, that of this machine. Source: resolv.conf(5).
+/// Parses the name servers in resolv.conf, defaulting to localhost if there are none. Source: resolv.conf(5).
 fn name_servers(text: &str) -> Vec<SocketAddr> {
     let address = |line: &str| {
         let mut words = line.split_whitespace();
         let is_server = words.next() == Some("nameserver");
-        // of a link-local address the interface is not kept
+        // The zone of a link-local address is dropped.
         let address = words.next().filter(|_| is_server)?.split('%').next()?.parse::<IpAddr>().ok()?;
         Some(SocketAddr::new(address, 53))
     };
@@ -106,10 +103,10 @@ fn name_servers(text: &str) -> Vec<SocketAddr> {
     servers
 }
 
-/// A and AAAA records. Once there are A records, AAAA records are waited for no longer than `patience`.
+/// Queries A and AAAA records. Once A records arrive, waits at most `aaaa_timeout` for AAAA records.
 ///
-/// Some servers answer the question for AAAA records with an error, or never (RFC 4074). That is no reason to do without
-/// the addresses that they do tell; but the answer says that it may be half of one.
+/// Some servers fail or ignore AAAA queries (RFC 4074). The IPv4 addresses are then still returned, marked as
+/// possibly incomplete.
 pub(crate) async fn addresses(
     servers: &[SocketAddr],
     name: &str,
@@ -127,7 +124,7 @@ pub(crate) async fn addresses(
     Ok(Addresses { known, lacks_ipv6 })
 }
 
-/// Waits for both, for the second no longer than `patience` once the first has something.
+/// Awaits both queries, the second for at most `aaaa_timeout` after the first succeeds.
 async fn both(
     first: impl Future<Output = Result<Records, DnsError>>,
     second: impl Future<Output = Result<Records, DnsError>>,
@@ -146,17 +143,17 @@ async fn both(
     }
 }
 
-/// SRV records, and the addresses that came with them.
+/// Queries SRV records and their additional addresses.
 pub(crate) async fn services(servers: &[SocketAddr], name: &str) -> Result<Records, DnsError> {
     let mut found = ask(servers, name, TYPE::SRV).await?;
-    // "." says that there is no such service. Source: RFC 2782.
+    // A target of "." means that the service is unavailable. Source: RFC 2782.
     found.services.retain(|service| !service.target.is_empty());
     found.services.sort_unstable();
     found.services.dedup();
     if found.services.is_empty() { Err(DnsError::Missing) } else { Ok(found) }
 }
 
-/// Asks one server after the other until one answers.
+/// Queries the servers in turn until one responds.
 async fn ask(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<Records, DnsError> {
     let name = checked(name)?;
     let mut last = DnsError::TimedOut;
@@ -178,15 +175,15 @@ async fn ask(servers: &[SocketAddr], name: &str, kind: TYPE) -> Result<Records, 
             Ok(Err(error)) => DnsError::Other(format!("{server}: {error}")),
             Ok(Ok(Judged::Found(records))) => return Ok(records),
             Ok(Ok(Judged::Missing)) => return Err(DnsError::Missing),
-            Ok(Ok(Judged::Cut)) => DnsError::Other(format!("{server}: the answer is cut")),
+            Ok(Ok(Judged::Cut)) => DnsError::Other(format!("{server}: truncated response")),
             Ok(Ok(Judged::Refused(why))) => DnsError::Other(format!("{server}: {why}")),
-            Ok(Ok(Judged::Stray)) => DnsError::Other(format!("{server}: no answer to the question")),
+            Ok(Ok(Judged::Stray)) => DnsError::Other(format!("{server}: response does not match the query")),
         };
     }
     Err(last)
 }
 
-/// A full name without the dot at its end.
+/// Validates a fully qualified name and strips its trailing dot.
 fn checked(name: &str) -> Result<&str, DnsError> {
     let name = name.strip_suffix('.').unwrap_or(name);
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
@@ -202,7 +199,7 @@ fn question(id: u16, name: &str, kind: TYPE) -> Result<Vec<u8>, DnsError> {
     packet.build_bytes_vec().map_err(|_| DnsError::BadName)
 }
 
-/// The socket is connected, so nobody else's datagrams arrive; one that answers something else is waited past.
+/// The socket is connected, so only the server's datagrams arrive. Responses with another ID are skipped.
 async fn over_udp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
     let any: IpAddr =
         if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -237,8 +234,8 @@ enum Judged {
     Stray,
 }
 
-/// Whether the rest of the answer did not fit. Nothing else of it counts then, and it may end anywhere, within a record,
-/// too. Source: RFC 2181, section 9.
+/// Returns whether the response is truncated. It must then be ignored, and may end anywhere, even within a
+/// record. Source: RFC 2181, section 9.
 fn is_cut(answer: &[u8], id: u16) -> bool {
     const RESPONSE_AND_CUT: u8 = 0x80 | 0x02;
     answer.get(..2) == Some(&id.to_be_bytes())
@@ -294,7 +291,7 @@ fn address(record: &ResourceRecord<'_>) -> Option<IpAddr> {
     }
 }
 
-/// Case does not matter in names; one form of each is enough.
+/// Lowercases a name, since DNS names are case-insensitive.
 fn written(name: &Name<'_>) -> String {
     name.to_string().to_ascii_lowercase()
 }
@@ -387,7 +384,7 @@ mod tests {
         assert_eq!((name_servers(""), name_servers("search a.b\nnameserver x\n")), (own.into(), own.into()));
     }
 
-    /// Answers over UDP and TCP on one port as `over_udp` and `over_tcp` make it; where one is none it is silent.
+    /// Starts a server on one UDP and TCP port. It does not respond when a handler returns `None`.
     #[allow(clippy::disallowed_methods, reason = "it ends with the test")]
     async fn server(
         over_udp: impl Fn(&Packet<'_>) -> Option<Vec<u8>> + Send + 'static,

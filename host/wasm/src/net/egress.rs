@@ -1,31 +1,32 @@
-//! What a health check may reach beyond its target: places that its manifest asks for and that the operator allows.
+//! Egress policy: the hosts besides its target that a health check may reach. The manifest must request them
+//! and the operator must allow them.
 //!
-//! Only decides; nothing is looked up or opened here. What is judged is always an address and a port, the very ones
-//! that are dialled next, so what a name stands for by then is of no importance.
+//! No I/O happens here. The policy is evaluated on the exact address and port dialled next, so DNS rebinding
+//! has no effect.
 
 pub(crate) use muster_core::host_rule::HostRule;
 use std::{collections::BTreeSet, net::IpAddr};
 
-/// What one plugin may reach beyond its target. Empty on one side means nothing.
+/// Hosts that one plugin may reach besides its target. If either list is empty, all are denied.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Beyond {
-    /// by its manifest
+    /// Requested by the manifest.
     pub(crate) requested: Vec<HostRule>,
-    /// by the operator, at this moment
+    /// Currently granted by the operator.
     pub(crate) granted: Granted,
 }
 
-/// Which of the two lacks a rule.
+/// The side that lacks a matching rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lacking {
-    /// the manifest
+    /// The manifest.
     Request,
-    /// the operator's settings
+    /// The operator's settings.
     Grant,
 }
 
 impl Beyond {
-    /// Whether `address` may be dialled. `name` is what was looked up to find it, if anything was.
+    /// Checks whether `address` may be dialled. `name` is the host name that resolved to it, if any.
     pub(crate) fn allows(&self, name: Option<&str>, address: IpAddr, port: u16) -> Result<(), Lacking> {
         let address = address.to_canonical();
         let any = |rules: &[HostRule]| rules.iter().any(|rule| rule.matches(name, address, port));
@@ -36,7 +37,7 @@ impl Beyond {
         }
     }
 
-    /// The line that would allow it, with all that is allowed already.
+    /// Returns the `hosts` line that would allow the address, including the existing rules.
     pub(crate) fn line(&self, lacking: Lacking, name: Option<&str>, address: IpAddr, port: u16) -> String {
         let address = address.to_canonical();
         let granted = self.granted.now();

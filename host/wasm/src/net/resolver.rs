@@ -1,9 +1,8 @@
-//! Addresses of host names as the machine finds them: its hosts file, its search domains, its servers.
+//! Host name resolution with the system resolver: hosts file, search domains and name servers.
 //!
-//! The system's function blocks, for half a minute where no server answers, and cannot be called off. So it runs on
-//! threads that nothing else needs, and a name is asked for once at a time however many wait for it: who gives up
-//! waiting leaves nothing behind that grows. Names that nobody answers for get half of the threads at most, so that the
-//! others have theirs.
+//! `getaddrinfo` blocks, for half a minute if no server responds, and cannot be cancelled. It therefore runs
+//! on dedicated threads, and concurrent lookups of a name share one query, so callers that time out leak
+//! nothing. Unresponsive names get at most half of the threads.
 
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
 use std::collections::BTreeMap;
@@ -12,20 +11,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use tokio::sync::watch;
 
-/// Names that are asked for at the same time; each has a thread.
+/// Maximum number of concurrent lookups, each on its own thread.
 const MOST: usize = 256;
-/// Of these, how many may be names that had no answer the last time.
+/// Number of running lookups above which previously unresponsive names are not retried.
 const MOST_SILENT: usize = MOST / 2;
-/// Names of which that is remembered; past it all are forgotten, and learnt again.
+/// Maximum number of names tracked. Above it, all unresponsive marks are cleared.
 const REMEMBERED: usize = 16_384;
 
-/// Why a name has no address.
+/// Error resolving a name.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ResolveError {
-    /// there is no such name, or it has no address
+    /// The name does not exist or has no address.
     #[error("{0}")]
     Missing(String),
-    /// nobody could tell
+    /// The lookup failed without a definite result.
     #[error("{0}")]
     Unknown(String),
 }
@@ -33,30 +32,30 @@ pub enum ResolveError {
 type Answer = Result<Arc<[IpAddr]>, ResolveError>;
 type Answers = watch::Receiver<Option<Answer>>;
 
-/// One for the process, as its threads are.
+/// Process-wide, like the threads.
 static ASKED: Mutex<Asked> = Mutex::new(Asked { names: BTreeMap::new(), running: 0 });
 
 struct Asked {
-    /// those that are being asked for, and those that nobody could tell about
+    /// Names being resolved, and names whose last lookup was inconclusive.
     names: BTreeMap<String, Name>,
-    /// how many are being asked for
+    /// Number of running lookups.
     running: usize,
 }
 
 struct Name {
     answer: Answers,
-    /// the answer is there: that nobody could tell
+    /// The lookup has finished inconclusively.
     silent: bool,
 }
 
-/// The addresses of `name`, at least one. Takes as long as the machine's resolver does: give it a deadline.
+/// Resolves `name` to at least one address. Takes as long as the system resolver does, so apply a timeout.
 ///
 /// # Errors
-/// There is none, or nobody could tell.
+/// Fails if the name has no address or the lookup is inconclusive.
 pub async fn resolve(name: &str) -> Answer {
     let mut answer = ask(name)?;
     let given = answer.wait_for(Option::is_some).await.ok().and_then(|answer| answer.clone());
-    given.unwrap_or_else(|| Err(ResolveError::Unknown("the resolver broke".into())))
+    given.unwrap_or_else(|| Err(ResolveError::Unknown("the resolver thread failed".into())))
 }
 
 fn ask(name: &str) -> Result<Answers, ResolveError> {
@@ -71,18 +70,18 @@ fn ask(name: &str) -> Result<Answers, ResolveError> {
         say.send_replace(Some(found));
     };
     if let Err(error) = thread::Builder::new().name("resolver".into()).spawn(work) {
-        let error = ResolveError::Unknown(format!("no thread for the resolver: {error}"));
+        let error = ResolveError::Unknown(format!("failed to spawn a resolver thread: {error}"));
         asked().ended(name, &Err(error.clone()));
         return Err(error);
     }
     Ok(answer)
 }
 
-/// Who answers a question.
+/// Result of starting a lookup.
 enum Begun {
-    /// somebody asks already, or nobody could tell and threads are scarce
+    /// A lookup is already running, or the last one was inconclusive and threads are scarce.
     Before(Answers),
-    /// whoever has this
+    /// The caller must perform the lookup.
     Now(watch::Sender<Option<Answer>>, Answers),
 }
 
@@ -93,7 +92,7 @@ impl Asked {
             return Ok(Begun::Before(known.answer.clone()));
         }
         if self.running >= MOST {
-            return Err(ResolveError::Unknown(format!("{MOST} other names are being asked for")));
+            return Err(ResolveError::Unknown(format!("too many concurrent name lookups (limit {MOST})")));
         }
         let (say, answer) = watch::channel(None);
         self.running += 1;
@@ -119,7 +118,7 @@ fn asked() -> MutexGuard<'static, Asked> {
 }
 
 fn look_up(name: &str) -> Answer {
-    // of one kind of socket, or each address comes three times
+    // Request one socket type, or each address is returned three times.
     let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
     let found = getaddrinfo(Some(name), None, Some(hints)).map_err(judge)?;
     let addresses: Arc<[IpAddr]> = found.filter_map(Result::ok).map(|one| one.sockaddr.ip()).collect();
@@ -141,7 +140,7 @@ mod tests {
     async fn names_are_resolved_as_the_machine_does() {
         let found = resolve("localhost").await.unwrap();
         assert!(found.iter().all(IpAddr::is_loopback), "{found:?}");
-        assert!(!asked().names.contains_key("localhost"), "it is done");
+        assert!(!asked().names.contains_key("localhost"), "the lookup has finished");
     }
 
     #[test]
@@ -155,15 +154,15 @@ mod tests {
         (0..MOST).for_each(|index| asked.ended(&name(index), &silent));
         let again = (0..MOST).filter(|index| is_asked(&mut asked, &name(*index))).count();
         assert_eq!(again, MOST_SILENT);
-        assert!(matches!(asked.begin(&name(MOST - 1)), Ok(Begun::Before(_))), "what was said before holds");
+        assert!(matches!(asked.begin(&name(MOST - 1)), Ok(Begun::Before(_))), "the previous result is reused");
         assert!(is_asked(&mut asked, "another"));
         asked.ended("another", &Ok([IpAddr::from([10, 0, 0, 1])].into()));
-        assert!(!asked.names.contains_key("another"), "the next answer may be another one");
+        assert!(!asked.names.contains_key("another"), "successful results are not cached");
     }
 
     #[test]
     fn a_server_that_does_not_answer_is_no_word_on_the_name() {
-        // glibc's numbers. Source: netdb.h
+        // glibc error codes. Source: netdb.h.
         for (number, is_missing) in [(-2, true), (-5, true), (-3, false), (-4, false), (-10, false)] {
             let judged = judge(LookupError::new(number));
             assert_eq!(matches!(judged, ResolveError::Missing(_)), is_missing, "{number}: {judged}");

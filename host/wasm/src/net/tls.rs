@@ -1,5 +1,5 @@
-//! TLS for `dial` and `fetch`. A guest says what it wishes and names the settings that hold certificates and keys; the host
-//! reads them, keeps what it made of them, and makes the handshake.
+//! TLS for `dial` and `fetch`. A guest chooses options and names the settings that hold certificates and
+//! keys. The host parses them, caches the configuration and performs the handshake.
 
 mod config_cache;
 mod errors;
@@ -14,26 +14,26 @@ use std::{io, sync::Arc};
 use tokio::{net::TcpStream, task::JoinHandle};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-/// What a guest wishes of a handshake. Certificates and keys are named by their settings.
+/// A guest's options for a handshake. Certificates and keys are referenced by setting key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(unreachable_pub, reason = "the generated traits that name it are `pub`")]
 pub struct Wishes {
-    /// instead of the name of the target or of the URL
+    /// Overrides the name of the target or URL.
     pub(crate) server_name: Option<String>,
-    /// the certificate may be for another name
+    /// Skips host name verification.
     pub(crate) any_name: bool,
-    /// the certificate is not looked at
+    /// Skips certificate verification.
     pub(crate) any_certificate: bool,
-    /// the setting with those who may have issued it
+    /// Setting that holds the trusted CA certificates.
     pub(crate) authorities: Option<String>,
-    /// the settings with the certificate that is shown, and with its key
+    /// Settings that hold the client certificate and its key.
     pub(crate) identity: Option<(String, String)>,
-    /// for ALPN, the most wanted first
+    /// ALPN protocols, in order of preference.
     pub(crate) protocols: Vec<String>,
 }
 
 impl Wishes {
-    /// For a trace.
+    /// Encodes the options for a trace.
     pub(crate) fn words(&self) -> Value {
         let Self { server_name, any_name, any_certificate, authorities, identity, protocols } = self;
         json!({
@@ -43,25 +43,24 @@ impl Wishes {
     }
 }
 
-/// A handshake that can be made: every setting that it needs was read. Shows nowhere: it has no `Debug`.
+/// A prepared handshake with all settings resolved. Deliberately not `Debug`.
 #[derive(Clone)]
 pub(crate) struct Plan {
     config: Arc<ClientConfig>,
     wishes: Arc<Wishes>,
     name: String,
-    /// there is a certificate to show
     shows: bool,
-    /// the setting with authorities holds some
+    /// Whether the CA setting is non-empty.
     trusts: bool,
-    /// something came after the handshake
+    /// Whether data was received after the handshake.
     has_heard: bool,
 }
 
 impl Plan {
-    /// `name` is that of the server where none is wished.
+    /// Prepares a handshake. `name` is the server name unless the options override it.
     ///
     /// # Errors
-    /// The setting that does not hold what it should.
+    /// Returns the setting whose value is invalid.
     pub(crate) fn new(wishes: Arc<Wishes>, settings: &Settings, name: &str) -> Result<Self, SettingProblem> {
         let config = CONFIGS.get(&wishes, settings)?;
         let holds = |key: &String| !held(settings, key).is_empty();
@@ -75,50 +74,50 @@ impl Plan {
         })
     }
 
-    /// The same, speaking HTTP/1.1 and nothing else.
+    /// Like [`Self::new`], but offers only HTTP/1.1.
     pub(crate) fn for_http(wishes: &Wishes, settings: &Settings, name: &str) -> Result<Self, SettingProblem> {
         let protocols = vec!["http/1.1".to_owned()];
         Self::new(Arc::new(Wishes { protocols, ..wishes.clone() }), settings, name)
     }
 
-    /// Makes the handshake. It wants more stack than a guest's fiber has (trap 9).
+    /// Performs the handshake. Needs more stack than a guest's fiber has (pitfall 9).
     ///
     /// # Errors
-    /// Why there is no TLS, for an operator.
+    /// Returns an explanation for the operator.
     pub(crate) async fn connect(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
         let name = ServerName::try_from(self.name.clone())
-            .map_err(|_| format!("{:?} is no name that a server can have", self.name))?;
+            .map_err(|_| format!("{:?} is not a valid server name", self.name))?;
         let connecting = TlsConnector::from(Arc::clone(&self.config)).connect(name, stream);
         connecting.await.map_err(|error| self.explain(&error))
     }
 
-    /// The same in a task of its own, which ends when the future is dropped.
+    /// Performs the handshake in a separate task, which is aborted when the future is dropped.
     ///
     /// # Errors
-    /// As [`Plan::connect`].
+    /// See [`TlsHandshake::connect`].
     pub(crate) async fn connect_aside(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
         let plan = self.clone();
-        #[allow(clippy::disallowed_methods, reason = "ends with the guest's call, which has a deadline")]
+        #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
         let task = AbortOnDrop(tokio::spawn(async move { plan.connect(stream).await }));
-        task.finish().await.unwrap_or_else(|| Err("the handshake was broken off".to_owned()))
+        task.finish().await.unwrap_or_else(|| Err("the handshake was aborted".to_owned()))
     }
 }
 
-/// What the setting `key` holds.
+/// Returns the trimmed value of the setting `key`.
 fn held<'a>(settings: &'a Settings, key: &str) -> &'a str {
     settings.get(key).map_or("", |text| text.trim())
 }
 
-/// Whether TLS itself failed, and not the connection below it.
+/// Returns whether the error comes from TLS rather than the transport.
 pub(crate) fn is_of_tls(error: &io::Error) -> bool {
     errors::cause(error).is_some()
 }
 
-/// A task that ends with whoever waits for it.
+/// A task that is aborted when this handle is dropped.
 pub(crate) struct AbortOnDrop<T>(pub(crate) JoinHandle<T>);
 
 impl<T> AbortOnDrop<T> {
-    /// What the task returns; none when it was broken off.
+    /// Returns the task's output, or `None` if it was aborted.
     pub(crate) async fn finish(mut self) -> Option<T> {
         (&mut self.0).await.ok()
     }

@@ -1,4 +1,4 @@
-//! What a call may reach, as far as manifest, operator and caller agree.
+//! Access scope of a call: the intersection of what the manifest, the operator and the caller allow.
 
 use crate::input::candidates::FilterView;
 use crate::net::egress::Beyond;
@@ -6,49 +6,49 @@ use crate::policy::operator_limits::Narrowed;
 use muster_core::plugin::Settings;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
 
-/// What a call may reach.
+/// Resources that a call may access.
 pub(crate) enum Reach {
-    /// describe, validate, and whatever a guest does between calls
+    /// For `describe`, `validate` and the time between calls.
     Nothing,
-    /// a health check: the target, and the URLs that its manifest names
+    /// A health check: the target and the URLs that its manifest names.
     Target(SocketAddr, Option<Arc<Endpoints>>),
-    /// a lookup: what its manifest and the caller allow
+    /// A lookup: what both its manifest and the caller allow.
     Lookup(Arc<Folder>, Arc<Endpoints>, Arc<Names>),
-    /// a filter: the list and whoever it is for
+    /// A filter: the list and the subscriber.
     Filter(Box<FilterView>),
 }
 
-/// What a plugin may reach beyond the targets of its checks, and whom names are asked of.
+/// A plugin's egress policy and the DNS server used to evaluate it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reaching {
     pub(crate) beyond: Arc<Beyond>,
     pub(crate) name_server: Option<SocketAddr>,
-    /// limits that are the operator's
+    /// Limits capped by the operator.
     pub(crate) narrowed: Narrowed,
 }
 
-/// URLs that may be asked, by the setting that holds them; none where it is not set.
+/// URLs that may be fetched, by setting key. `None` if the setting is empty.
 pub(crate) type Endpoints = BTreeMap<String, Option<String>>;
 
-/// The endpoints: settings that the manifest and the caller both name.
+/// Returns the endpoints in the settings that both the manifest and the caller name.
 pub(crate) fn endpoints(granted: &[String], asked: &[String], settings: &Settings) -> Arc<Endpoints> {
     let both = granted.iter().filter(|key| asked.contains(key));
     let url = |key| settings.get(key).filter(|url| !url.is_empty()).cloned();
     Arc::new(both.map(|key| (key.clone(), url(key))).collect())
 }
 
-/// A folder and the names in it that may be read.
+/// A directory and the files in it that may be read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
     pub(crate) names: Vec<String>,
-    /// names that the manifest asks for and the caller does not grant
+    /// Files that the manifest requests but the caller does not grant.
     pub(crate) withheld: Vec<String>,
-    /// what the caller says to who asks for a place that it withholds: a file, a URL or a name
+    /// The caller's hint for a request for a withheld file, URL or name.
     pub(crate) lacking: Option<String>,
 }
 
-/// Names that a lookup may ask for, by the setting that holds them (none where it is not set), and whom it asks.
+/// Names that a lookup may resolve, by setting key (`None` if the setting is empty), and the server to query.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     pub(crate) by_key: BTreeMap<String, Option<String>>,
@@ -56,7 +56,7 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    /// The settings that the manifest and the caller both name.
+    /// Collects the settings that both the manifest and the caller name.
     pub(crate) fn new(
         granted: &[String],
         asked: &[String],

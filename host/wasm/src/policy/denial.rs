@@ -1,18 +1,18 @@
-//! What a guest asked for in vain, and the line that would allow it.
+//! Denied accesses, with the line that would allow them.
 
 use crate::policy::operator_limits::{Limit, Narrowed};
 use std::fmt;
 
-/// What a guest asked for in vain.
+/// An access that was denied to a guest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// the table of the file
+    /// TOML table to edit.
     pub(crate) section: String,
-    /// which file
+    /// File to edit.
     pub(crate) file: &'static str,
-    /// what would have allowed it, to be pasted there
+    /// Line to add.
     pub(crate) line: String,
-    /// it was too much of this; else it was not granted
+    /// The exceeded limit, or `None` if a grant is missing.
     limit: Option<Limit>,
 }
 
@@ -22,7 +22,7 @@ impl Refusal {
         Self { section: section.to_owned(), file: "the manifest", line, limit }
     }
 
-    /// In the caller's own words, which name the place, too.
+    /// Creates a denial from the caller's own hint, which includes the location.
     pub(crate) const fn of_caller(line: String) -> Self {
         Self { section: String::new(), file: "", line, limit: None }
     }
@@ -33,7 +33,7 @@ impl Refusal {
         Self { section: format!("plugins.grants.{key}"), file: "the node's settings", line, limit: None }
     }
 
-    /// A limit that is lower than the manifest asks for is raised in the settings.
+    /// Points to the settings if the operator has capped the limit below the manifest's.
     pub(crate) fn of_whose_limit_it_is(self, plugin: &str, narrowed: Narrowed) -> Self {
         match self.limit {
             Some(limit) if narrowed.has(limit) => {
@@ -43,7 +43,7 @@ impl Refusal {
         }
     }
 
-    /// Whether something was not granted.
+    /// Returns whether a grant is missing, as opposed to a limit being exceeded.
     pub(crate) const fn is_grant(&self) -> bool {
         self.limit.is_none()
     }

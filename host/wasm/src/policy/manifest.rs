@@ -1,5 +1,4 @@
-//! A plugin's manifest: what it is, what it may reach and what it may use. Written by the operator, never by the
-//! plugin.
+//! The plugin manifest: identity, grants and limits. Written by the operator, never by the plugin.
 
 use crate::LoadError;
 use crate::net::egress::HostRule;
@@ -7,84 +6,85 @@ use muster_core::plugin::PluginKind;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::time::Duration;
 
-/// What the operator says about one component.
+/// The operator's declaration for one component.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
-    /// what it is
+    /// Identity of the plugin.
     pub plugin: PluginSection,
-    /// what it may reach; nothing by default
+    /// Access grants. None by default.
     #[serde(default)]
     pub grants: Grants,
-    /// what one call may use
+    /// Per-call resource limits.
     #[serde(default)]
     pub limits: Limits,
-    /// how instances are kept
+    /// Instance reuse policy.
     #[serde(default)]
     pub instances: Instances,
-    /// what follows from a failed call
+    /// Handling of failed calls.
     #[serde(default)]
     pub faults: Faults,
 }
 
-/// `[plugin]`
+/// The `[plugin]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PluginSection {
-    /// the word that selects it, the same that it says itself
+    /// Name that selects the plugin. Must match its descriptor.
     pub name: String,
-    /// which of the three worlds
+    /// Plugin kind.
     #[serde(deserialize_with = "kind")]
     pub kind: PluginKind,
-    /// file of the component, relative to the manifest; none for bundled ones
+    /// Component file, relative to the manifest. `None` for bundled plugins.
     #[serde(default)]
     pub component: Option<String>,
-    /// lower-case hex digest that the component must have
+    /// Required digest of the component, in lower-case hex.
     #[serde(default)]
     pub sha256: Option<String>,
-    /// version of the interfaces that it was made for, `0.1`
+    /// Interface version that the component targets, such as `0.1`.
     #[serde(default)]
     pub api: Option<String>,
 }
 
-/// `[grants]`
+/// The `[grants]` section.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Grants {
-    /// `dial` and `fetch` of a health check; they reach the target and nothing else
+    /// Lets a health check use `dial` and `fetch` on its target only.
     pub dial: bool,
-    /// keys of the settings that hold a URL: of a lookup's endpoint, or of one of a health check's `hosts`
+    /// Keys of the settings that hold a URL: a lookup's endpoint, or one on a health check's `hosts`.
     pub fetch: Vec<String>,
-    /// places beyond its target that a health check asks for; it reaches those that the operator allows, too
+    /// Hosts besides its target that a health check requests. The operator must allow them too.
     pub hosts: Vec<HostRule>,
-    /// names of files below the lookup's folder
+    /// Readable files in the lookup's directory.
     pub files: Vec<String>,
-    /// keys of the settings that hold a name which a lookup may look up in DNS
+    /// Keys of the settings that hold a DNS name which a lookup may resolve.
     pub names: Vec<String>,
-    /// std::net, to the target of the check, and to those of `hosts` that are addresses
+    /// Allows `std::net` connections to the check's target and to those `hosts` that are addresses.
     pub wasi_sockets: bool,
-    /// keys of the secret settings that it can put into HTTP headers without ever being told them
+    /// Keys of the secret settings that the plugin can put into HTTP headers without seeing them.
     pub sealed_secrets: Vec<String>,
 }
 
-/// `[limits]` of one call.
+/// The `[limits]` section, which applies per call.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Limits {
-    /// bytes of linear memory, 64 KiB to 128 MiB
+    /// Linear memory in bytes, from 64 KiB to 128 MiB.
     #[serde(deserialize_with = "size")]
     pub memory: u64,
-    /// ceiling of the wall time; none leaves it to the caller
+    /// Maximum wall-clock time. `None` leaves it to the caller.
     #[serde(deserialize_with = "maybe_duration")]
     pub deadline: Option<Duration>,
-    /// CPU time; none is the default of the kind (50, 200, 10 ms)
+    /// CPU time. `None` uses the default for the kind: 50 ms for checks, 200 ms for lookups, 10 ms for
+    /// filters.
     #[serde(deserialize_with = "maybe_duration")]
     pub cpu: Option<Duration>,
-    /// calls that may run at once
+    /// Maximum number of concurrent calls.
     pub in_flight: u32,
-    /// connections that one check may open
+    /// Maximum number of connections per check.
     pub connections: u32,
-    /// bytes that one check may send and receive together
+    /// Maximum bytes sent plus received per check.
     #[serde(deserialize_with = "size")]
     pub traffic: u64,
 }
@@ -99,26 +99,26 @@ impl Default for Limits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum InstanceMode {
-    /// many calls, one after the other
+    /// An instance serves many calls sequentially.
     #[default]
     Reuse,
-    /// one call
+    /// Each call gets a new instance.
     Fresh,
 }
 
-/// `[instances]`
+/// The `[instances]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Instances {
-    /// reuse or fresh
+    /// Whether instances are reused.
     pub mode: InstanceMode,
-    /// calls after which an instance is thrown away
+    /// Number of calls after which an instance is discarded.
     pub calls: u32,
-    /// instances that are kept while nobody calls
+    /// Maximum number of idle instances.
     pub idle: usize,
-    /// Health checks: what one does and says depends on its settings, on what it asks of its target and on what the target
-    /// answers, never on time, chance or the checks before. The host then begins it by itself, and an answer that was judged
-    /// once is not judged again.
+    /// Declares a health check deterministic: its behaviour depends only on its settings and its exchange
+    /// with the target, never on time, randomness or earlier probes. The host then executes the start of the
+    /// probe itself and caches verdicts by response.
     pub pure: bool,
 }
 
@@ -128,26 +128,26 @@ impl Default for Instances {
     }
 }
 
-/// What a push filter's failure means for the list.
+/// The list to push when a push filter fails.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnFault {
-    /// as it was; for a filter the whole list
+    /// Leave the data unchanged; for a filter, the whole list.
     #[default]
     Keep,
-    /// the whole list
+    /// The whole list.
     PassAll,
-    /// an empty list
+    /// An empty list.
     PassNone,
 }
 
-/// `[faults]`
+/// The `[faults]` section.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Faults {
-    /// filters: what is pushed when the filter fails
+    /// Filters only: what to push when the filter fails.
     pub on_fault: OnFault,
-    /// filters: whether an answer may be given again to a subscriber that is alike
+    /// Filters only: whether a selection may be reused for an equivalent subscriber.
     pub memoise: bool,
 }
 
@@ -157,12 +157,12 @@ impl Default for Faults {
     }
 }
 
-/// Largest linear memory that a manifest may allow, in bytes: the size of a pool slot.
+/// Maximum linear memory that a manifest may allow, in bytes: the size of a pool slot.
 pub const MAX_MEMORY: u64 = 128 << 20;
 
 impl Manifest {
-    /// The manifest of a bundled plugin: its target for a health check, nothing for the others (add to
-    /// `grants.fetch`, `grants.files` and `grants.names` what a lookup needs).
+    /// Returns the manifest of a bundled plugin. A health check may dial its target; other kinds get no
+    /// grants (for a lookup, fill in `grants.fetch`, `grants.files` and `grants.names`).
     pub fn bundled(name: &str, kind: PluginKind) -> Self {
         Self {
             plugin: PluginSection {
@@ -179,21 +179,21 @@ impl Manifest {
         }
     }
 
-    /// Reads a manifest.
+    /// Parses and validates a manifest.
     ///
     /// # Errors
-    /// [`LoadError::Manifest`] names the key and the line: unknown keys, wrong units, bounds passed.
+    /// Returns [`LoadError::Manifest`], naming the key and line, for unknown keys, invalid units and values
+    /// out of range.
     pub fn parse(text: &str) -> Result<Self, LoadError> {
         let manifest: Self = toml::from_str(text).map_err(|error| LoadError::Manifest(error.to_string()))?;
         manifest.check().map_err(LoadError::Manifest)?;
         Ok(manifest)
     }
 
-    /// What is wrong with the values.
     fn check(&self) -> Result<(), String> {
         let Limits { memory, in_flight, .. } = self.limits;
         if self.plugin.name.is_empty() || self.plugin.name.len() > 64 {
-            return Err("plugin.name: must have 1 to 64 bytes".into());
+            return Err("plugin.name: must be 1 to 64 bytes".into());
         }
         if !(64 << 10..=MAX_MEMORY).contains(&memory) {
             return Err("limits.memory: must be from \"64KiB\" to \"128MiB\"".into());
@@ -209,30 +209,30 @@ impl Manifest {
         }
         self.check_grants()?;
         if self.instances.pure && !self.grants.dial {
-            return Err("instances.pure: is for a health-check with dial = true".into());
+            return Err("instances.pure: requires a health-check with dial = true".into());
         }
         if self.instances.pure && self.grants.wasi_sockets {
-            return Err("instances.pure: the host does not see what goes over wasi-sockets".into());
+            return Err("instances.pure: incompatible with wasi-sockets, whose traffic the host cannot see".into());
         }
         if self.instances.pure && self.instances.mode == InstanceMode::Fresh {
             return Err(
-                "instances.pure: with mode = \"fresh\" nothing outlives a call, no verdict either".into()
+                "instances.pure: incompatible with mode = \"fresh\", which caches nothing between calls".into()
             );
         }
         Ok(())
     }
 
-    /// Grants that the kind cannot use are mistakes.
+    /// Rejects grants that the plugin kind cannot use.
     fn check_grants(&self) -> Result<(), String> {
         let Grants { dial, fetch, hosts, files, names, wasi_sockets, sealed_secrets } = &self.grants;
         let kind = self.plugin.kind;
-        let wrong = |key: &str| Err(format!("grants.{key}: a {} cannot use it", kind.world()));
+        let wrong = |key: &str| Err(format!("grants.{key}: not available to a {}", kind.world()));
         match kind {
             PluginKind::HealthCheck if !fetch.is_empty() && !dial => {
-                Err("grants.fetch: a health-check needs dial = true for it".into())
+                Err("grants.fetch: a health-check also needs dial = true".into())
             }
             PluginKind::HealthCheck if !hosts.is_empty() && fetch.is_empty() && !wasi_sockets => Err(
-                "grants.hosts: nothing can be reached with it alone; add fetch = [\"the setting that holds the URL\"]"
+                "grants.hosts: has no effect on its own; add fetch = [\"the setting that holds the URL\"]"
                     .into(),
             ),
             PluginKind::HealthCheck if !files.is_empty() => wrong("files"),
@@ -247,7 +247,7 @@ impl Manifest {
         }
     }
 
-    /// CPU time of one call.
+    /// Returns the CPU limit per call.
     pub(crate) fn cpu(&self) -> Duration {
         self.limits.cpu.unwrap_or(Duration::from_millis(match self.plugin.kind {
             PluginKind::HealthCheck => 50,
@@ -267,11 +267,11 @@ fn kind<'de, D: Deserializer<'de>>(input: D) -> Result<PluginKind, D::Error> {
         .into_iter()
         .find(|kind| kind.world() == word)
         .ok_or_else(|| {
-            D::Error::custom(format!("kind must be health-check, member-lookup or push-filter, is {word:?}"))
+            D::Error::custom(format!("kind must be health-check, member-lookup or push-filter, got {word:?}"))
         })
 }
 
-/// `16MiB`, `64KiB`, `512B`.
+/// Parses a size such as `16MiB`, `64KiB` or `512B`.
 fn size<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
     let text = String::deserialize(input)?;
     let units = [("GiB", 30), ("MiB", 20), ("KiB", 10), ("B", 0)];
@@ -279,10 +279,10 @@ fn size<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
         let number: u64 = text.strip_suffix(unit)?.trim().parse().ok()?;
         number.checked_mul(1 << shift)
     });
-    parsed.ok_or_else(|| D::Error::custom(format!("must be a size such as \"16MiB\", is {text:?}")))
+    parsed.ok_or_else(|| D::Error::custom(format!("must be a size such as \"16MiB\", got {text:?}")))
 }
 
-/// `500ms`, `10s`.
+/// Parses a duration such as `500ms` or `10s`.
 fn maybe_duration<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration>, D::Error> {
     let text = String::deserialize(input)?;
     let number = |unit| text.strip_suffix(unit).and_then(|n: &str| n.trim().parse::<u32>().ok());
@@ -291,7 +291,7 @@ fn maybe_duration<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration
         .or_else(|| number("s").map(|s| Duration::from_secs(s.into())));
     match parsed {
         Some(length) if !length.is_zero() => Ok(Some(length)),
-        _ => Err(D::Error::custom(format!("must be a time such as \"500ms\" or \"10s\", is {text:?}"))),
+        _ => Err(D::Error::custom(format!("must be a duration such as \"500ms\" or \"10s\", got {text:?}"))),
     }
 }
 
@@ -355,7 +355,7 @@ mod tests {
             ("in-flight = 64", "in-flight = 0", "in-flight"),
             ("\"health-check\"", "\"health\"", "push-filter"),
             ("dial = true", "fetch = [\"url\"]", "dial = true"),
-            ("idle = 4", "pure = true", "nothing outlives a call"),
+            ("idle = 4", "pure = true", "caches nothing between calls"),
             ("dial = true", "hosts = [\"a.example:443\"]", "grants.hosts"),
             ("dial = true", "hosts = [\"a.example\"]", "auth.example:443"),
             ("\"health-check\"", "\"push-filter\"", "grants.dial"),

@@ -1,16 +1,16 @@
-//! What an operator lets a plugin use at most, whatever its manifest asks for.
+//! Operator caps on a plugin's resource usage, which override its manifest.
 
 use crate::policy::manifest::Manifest;
 pub(crate) use muster_core::plugin::Bounds;
 
-/// A limit of one call that whoever meets it is told of.
+/// A per-call limit that is reported when a call reaches it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limit {
     Connections,
     Traffic,
 }
 
-/// Which of them are lower than the manifest asks for: those are the operator's.
+/// Limits that the operator has set lower than the manifest requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Narrowed {
     connections: bool,
@@ -26,7 +26,7 @@ impl Narrowed {
     }
 }
 
-/// Lowers the limits of `manifest` to `bounds`.
+/// Caps the limits of `manifest` at `bounds`.
 pub(crate) fn narrow(bounds: Bounds, manifest: &mut Manifest) -> Narrowed {
     let cpu = manifest.cpu();
     let limits = &mut manifest.limits;

@@ -1,4 +1,4 @@
-//! One call, from the permit to the verdict on how it ended.
+//! Executes one plugin call, from acquiring a permit to classifying the outcome.
 
 mod faults;
 mod report;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
-/// Makes the call and counts how it ended. Must run on the guests' runtime.
+/// Executes a call and records its outcome. Must run on the guest runtime.
 pub(crate) async fn call<W: World, E: Export<W>>(
     plugin: &Plugin<W>,
     request: Request,
@@ -34,7 +34,7 @@ pub(crate) async fn call<W: World, E: Export<W>>(
     if request.tape.is_some() {
         return tried(plugin, request, arrived, export).await;
     }
-    // what was left to it is there for the next one
+    // Return the pooled connection for the next call.
     let refused = |error: PluginError, kept| {
         plugin.meter.failed(&error, Duration::ZERO);
         Report { kept, ..Report::not_begun(error) }
@@ -73,7 +73,7 @@ pub(crate) async fn call<W: World, E: Export<W>>(
     report
 }
 
-/// A call for the plugin's author: bounded like any other, but nothing follows from its end.
+/// Executes a recorded or replayed call. The usual limits apply, but the outcome is not counted.
 async fn tried<W: World, E: Export<W>>(
     plugin: &Plugin<W>,
     request: Request,
@@ -87,7 +87,7 @@ async fn tried<W: World, E: Export<W>>(
     bounded(plugin, request, began, export).await
 }
 
-/// A place among the plugin's own calls and one among all calls, and when they were there.
+/// Acquires a per-plugin and a global permit. Returns them with the time of acquisition.
 async fn permits<W: World>(
     plugin: &Plugin<W>,
     arrived: Instant,
@@ -101,14 +101,14 @@ async fn permits<W: World>(
     }
     let ends = arrived + within;
     let own = permit(own, ends).await;
-    let own = own.ok_or_else(|| overloaded(plugin, "its calls in flight are at their bound"))?;
+    let own = own.ok_or_else(|| overloaded(plugin, "the plugin's limit of in-flight calls is reached"))?;
     let any = permit(any, ends).await;
-    let any = any.ok_or_else(|| overloaded(plugin, "all plugins' calls in flight are at their bound"))?;
+    let any = any.ok_or_else(|| overloaded(plugin, "the global limit of in-flight calls is reached"))?;
     Ok(([own, any], Instant::now()))
 }
 
 async fn permit(semaphore: &Semaphore, ends: Instant) -> Option<SemaphorePermit<'_>> {
-    // the semaphores are never closed
+    // The semaphores are never closed.
     timeout_at(ends, semaphore.acquire()).await.ok()?.ok()
 }
 
@@ -130,10 +130,10 @@ async fn bounded<W: World, E: Export<W>>(
     let may_share = tape.is_none() || reuse;
     let ticks = call.ticks;
     (call.opening, call.kept) = (request.opening, request.kept);
-    // a target that answered late left the guest little time
+    // Whether a slow target left the guest little time.
     let mut was_late = false;
     if matches!(call.opening, Opening::Known(_)) {
-        // no instance waits for the target
+        // Wait for the target without occupying an instance.
         let opened = timeout_at(ends, Box::pin(first_step::play(&mut call))).await;
         let judged = if opened.is_err() {
             Some(Err(Failure::OutsideTooSlow))
@@ -148,7 +148,7 @@ async fn bounded<W: World, E: Export<W>>(
     }
     let _running = plugin.core.ticker.running();
     let mut guest = if may_share { plugin.take_idle(request.realm.as_deref()) } else { None };
-    // boxed: the future is large, and would otherwise be copied once for each function around it
+    // Boxed because the future is large and would be copied once per enclosing function.
     let running = Box::pin(run(plugin, &mut guest, call, request.realm, export));
     let mut busy = Busy::default();
     let end = if tape.is_some() || plugin.manifest.grants.wasi_sockets {
@@ -167,7 +167,7 @@ async fn bounded<W: World, E: Export<W>>(
         return Report::without_guest(Err(Failure::Plugin(error)), took);
     };
     let (waiting, elsewhere) = (guest.store.data().call.waiting, guest.store.data().call.elsewhere);
-    // whose answer is missing says nothing of a check's target
+    // A timeout of another endpoint says nothing about the check's target.
     let too_slow = || if elsewhere { Failure::EndpointTooSlow } else { Failure::OutsideTooSlow };
     let said = |guest: &Guest<W>| guest.store.data().stderr.text();
     let otherwise = matches!(&end, Ok(Err(error)) if error.is::<Otherwise>());
@@ -194,10 +194,10 @@ async fn bounded<W: World, E: Export<W>>(
     if result.is_ok() && may_share {
         plugin.give_back(guest, now);
     }
-    // whoever broke may have left it in any state
+    // A failed guest may have left the connection in any state.
     let kept = kept.filter(|_| result.is_ok());
     let refused = refusal.as_ref().map(ToString::to_string);
-    // the end of a recorded call must not depend on what the host did: a replay asks it nothing
+    // The outcome of a recorded call must not depend on host state, which a replay does not consult.
     let result = match refusal.filter(|refusal| refusal.is_grant() && tape.is_none()) {
         Some(refusal) => result.map_err(|failure| for_want_of(&refusal, failure)),
         None => result,
@@ -205,23 +205,23 @@ async fn bounded<W: World, E: Export<W>>(
     Report { result, took, trace, reach, cost, refused, learnt, kept, otherwise }
 }
 
-/// The time in which a call was not waiting.
+/// Time a call spent running rather than waiting.
 #[derive(Clone, Copy, Default)]
 struct Busy {
     total: Duration,
-    /// of it, when the call was looked at last
+    /// Duration of the most recent poll.
     last: Duration,
 }
 
 impl Busy {
-    /// Whether a guest whose time is up was waiting. A deadline looks at it once more: who waits is done with that at
-    /// once, who computes or had no thread for it goes on until the next tick.
+    /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a waiting guest returns
+    /// at once, while one that is computing or starved of a thread runs until the next tick.
     fn was_waiting(self, took: Duration) -> bool {
         self.last < TICK / 8 && self.total < took / 2
     }
 }
 
-/// Measures the time in which `running` is not waiting.
+/// Measures the time spent polling `running`.
 async fn measured<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut Busy) -> F::Output {
     poll_fn(|context| {
         let began = Instant::now();
@@ -233,8 +233,8 @@ async fn measured<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: &mut Busy
     .await
 }
 
-/// Whose silence it was when the time of a guest was up that waited with sockets of its own. None: it waited for nobody
-/// that the host knows of.
+/// Classifies the timeout of a guest that was waiting on WASI sockets. Returns `None` if it was not waiting
+/// for a known peer.
 fn by_itself<W: World>(guest: &Guest<W>, busy: Busy, took: Duration) -> Option<Failure> {
     match guest.store.data().sockets.as_ref().filter(|_| busy.was_waiting(took))?.dialled() {
         Dialled::Nobody => None,
@@ -243,7 +243,7 @@ fn by_itself<W: World>(guest: &Guest<W>, busy: Busy, took: Duration) -> Option<F
     }
 }
 
-/// What the call used of its bounds.
+/// Returns the resources used by the call.
 fn cost<W: World>(plugin: &Plugin<W>, guest: &Guest<W>) -> Cost {
     let (state, limits) = (guest.store.data(), &plugin.manifest.limits);
     Cost {
@@ -264,7 +264,7 @@ async fn run<W: World, E: Export<W>>(
     let guest = match slot {
         Some(guest) => {
             guest.store.data_mut().begin(call);
-            // the deadline of the last call lies in the past (trap 6)
+            // The previous call's epoch deadline has passed (pitfall 6).
             guest.store.set_epoch_deadline(1);
             guest
         }

@@ -1,57 +1,54 @@
-//! Quarantine: a plugin that keeps failing is called off for a while, for the service that it fails for or, when it
-//! fails for several and serves none, for all.
+//! Circuit breakers that quarantine a repeatedly failing plugin.
 //!
-//! Pure: time is an argument, in milliseconds since any fixed moment.
+//! The quarantine applies to the affected service, or to all services if the plugin fails for several and
+//! succeeds for none. No I/O: time is an argument, in milliseconds since any fixed instant.
 
 use muster_core::Millis;
 use muster_core::plugin::Settings;
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
-/// Faults in a row that open it.
+/// Number of consecutive faults that opens the breaker.
 const IN_A_ROW: u32 = 5;
-/// Calls within the window below which their share of faults says nothing.
+/// Minimum number of calls in the window before the fault rate is evaluated.
 const ENOUGH_CALLS: u32 = 20;
-/// Length of the window in which the share of faults is watched.
+/// Length of the sliding window for the fault rate.
 const WINDOW: Millis = Millis::from_secs(60);
-/// The window is counted in this many parts.
 const PARTS: usize = 6;
-/// First quarantine; each further one is twice as long.
+/// Duration of the first quarantine. Each subsequent one doubles.
 const FIRST: Millis = Millis::from_secs(30);
-/// Longest quarantine.
 const LONGEST: Millis = Millis::from_secs(600);
 
-/// How a call ended, as far as the breaker is concerned.
+/// Outcome of a call, as counted by the breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Good,
     Fault,
-    /// says nothing about the plugin
+    /// Not attributable to the plugin.
     Neither,
 }
 
-/// Services that faults are counted for. Past it those of further ones are not: they cost what their limits allow.
+/// Maximum number of callers with their own breaker. Faults of further callers are not counted; only the
+/// per-call limits apply to them.
 const MOST_APART: usize = 4_096;
 
-/// Whom a call serves.
+/// On whose behalf a call is made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Party {
-    /// the node, which asks for itself
+    /// The node itself.
     #[default]
     Node,
-    /// a service, whose settings, targets and instances are its owners' choice
+    /// A service, whose owners control its settings, targets and instances.
     Service(u64),
-    /// whoever would like to have some settings: that the plugin breaks over them concerns nobody else
+    /// Validation of proposed settings. Faults here affect no other caller.
     Asker(u64),
 }
 
 impl Party {
-    /// The party of a service.
     pub(crate) fn of(namespace: &str, group: &str, service: &str) -> Self {
         Self::Service(hashed(&(namespace, group, service)))
     }
 
-    /// Whoever would like to have these settings.
     pub(crate) fn that_asks(settings: &Settings) -> Self {
         Self::Asker(hashed(settings))
     }
@@ -63,32 +60,32 @@ fn hashed(what: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Whom a quarantine is for, and how much longer it lasts.
+/// Scope and remaining duration of a quarantine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Off {
     All(Millis),
     One(Millis),
 }
 
-/// The breakers of a plugin. What one service does to it - settings it chokes on, a server that leads it on - is no
-/// reason to take it away from the others.
+/// The circuit breakers of one plugin. Faults caused by one service (bad settings, a misbehaving server) do
+/// not disable the plugin for the others.
 #[derive(Debug, Default)]
 pub(crate) struct Breakers {
     all: Breaker,
-    /// of services with recent faults; empty unless `all` is closed
+    /// Breakers of callers with recent faults. Empty unless `global` is closed.
     apart: HashMap<Party, Breaker>,
-    /// the last two that were served well, and when
+    /// The last two services with a successful call, and its time.
     served: [Option<(Party, Millis)>; 2],
 }
 
 impl Breakers {
-    /// Whether a call may begin; otherwise how long to wait.
+    /// Admits a call, or returns the time to wait.
     pub(crate) fn admit(&mut self, now: Millis, party: Party) -> Result<(), Off> {
         self.all.admit(now).map_err(Off::All)?;
         self.apart.get_mut(&party).map_or(Ok(()), |own| own.admit(now)).map_err(Off::One)
     }
 
-    /// A call ended. Answers whether a quarantine began with that.
+    /// Records the outcome of a call. Returns the quarantine that it triggered, if any.
     pub(crate) fn ended(&mut self, now: Millis, party: Party, end: End) -> Option<Off> {
         if end == End::Good && matches!(party, Party::Service(_)) {
             self.note_served(now, party);
@@ -120,10 +117,11 @@ impl Breakers {
         Some(Off::All(self.all.left(now)))
     }
 
-    /// For how long the plugin serves nobody at least; none while it does, or nothing speaks against it.
+    /// Returns the minimum remaining quarantine if the plugin serves no caller, or `None` if it serves one or
+    /// has no recent faults.
     pub(crate) fn quarantined(&self, now: Millis) -> Option<Millis> {
         self.all.quarantined(now).or_else(|| {
-            // what is clean is of somebody who does not come any more
+            // A stale breaker belongs to a caller that has stopped calling.
             let off = |own: &Breaker| own.quarantined(now).filter(|_| !own.is_clean(now));
             let is_served = |(party, _): &(Party, Millis)| self.apart.get(party).and_then(off).is_none();
             if self.served.iter().flatten().any(is_served) {
@@ -145,8 +143,8 @@ impl Breakers {
         self.served.iter().flatten().any(|(other, at)| *other != party && now.since(*at) < WINDOW)
     }
 
-    /// Whether it is the plugin and not whom the call was for: the node itself or other services have it fail, too, and
-    /// nobody is served.
+    /// Returns whether the plugin rather than the caller is at fault: it fails for the node itself or for
+    /// other services too, and succeeds for none.
     fn concerns_all(&self, now: Millis, party: Party) -> bool {
         let fails = |(other, own): (&Party, &Breaker)| {
             matches!(other, Party::Service(_)) && *other != party && !own.is_clean(now)
@@ -160,7 +158,7 @@ impl Breakers {
     }
 }
 
-/// Opens after repeated faults and lets one trial call through when its time is over.
+/// Opens after repeated faults and admits one trial call when the quarantine expires.
 #[derive(Debug)]
 struct Breaker {
     in_a_row: u32,
@@ -182,7 +180,7 @@ enum State {
     Open {
         until: Millis,
     },
-    /// a trial call is on its way
+    /// A trial call is in flight.
     Trial,
 }
 
@@ -193,7 +191,7 @@ impl Default for Breaker {
 }
 
 impl Breaker {
-    /// Whether a call may begin; otherwise how long to wait.
+    /// Admits a call, or returns the time to wait.
     fn admit(&mut self, now: Millis) -> Result<(), Millis> {
         match self.state {
             State::Closed => Ok(()),
@@ -206,14 +204,14 @@ impl Breaker {
         }
     }
 
-    /// A call ended. True when this opened the breaker.
+    /// Records the outcome of a call. Returns `true` if it opened the breaker.
     fn ended(&mut self, now: Millis, end: End) -> bool {
         match (self.state, end) {
             (State::Trial, End::Good) => *self = Self::default(),
             (State::Trial, End::Fault) => return self.open(now),
-            // the trial said nothing: the next call is the trial
+            // The trial was inconclusive, so the next call is the trial.
             (State::Trial, End::Neither) => self.state = State::Open { until: now },
-            // a straggler from before the quarantine
+            // A call that started before the quarantine.
             (State::Open { .. }, _) | (State::Closed, End::Neither) => {}
             (State::Closed, End::Good) => {
                 self.in_a_row = 0;
@@ -232,7 +230,7 @@ impl Breaker {
         false
     }
 
-    /// How long the quarantine lasts; none while the plugin is called.
+    /// Returns the remaining quarantine, or `None` if the breaker is closed.
     fn quarantined(&self, now: Millis) -> Option<Millis> {
         match self.state {
             State::Closed => None,
@@ -245,7 +243,8 @@ impl Breaker {
         self.quarantined(now).unwrap_or_default()
     }
 
-    /// Whether it can be forgotten: no fault was counted lately, and nobody came for the trial when it was time.
+    /// Returns whether the breaker can be dropped: it has no recent faults, and no trial call followed the
+    /// end of its quarantine.
     fn is_clean(&self, now: Millis) -> bool {
         let recent = self.parts.iter().any(|part| part.faults > 0 && now.since(part.began) < WINDOW);
         let at_rest = match self.state {
@@ -299,20 +298,20 @@ mod tests {
         assert_eq!(breakers.admit(Millis(6), good), Ok(()));
         assert_eq!(breakers.admit(Millis(6), bad), Err(Off::One(Millis(29_999))));
         assert_eq!(breakers.quarantined(Millis(6)), None);
-        // it mends: after the trial and a quiet minute nothing is remembered
+        // After a successful trial call the breaker is dropped.
         assert_eq!(breakers.admit(Millis(30_005), bad), Ok(()));
         breakers.ended(Millis(30_006), bad, End::Good);
         assert!(breakers.apart.is_empty(), "{breakers:?}");
     }
 
-    /// After a start, or in a new version, whoever comes first may be the one that breaks it.
+    /// After a restart or an upgrade, the first caller may be the one that triggers faults.
     #[test]
     fn who_breaks_it_before_anybody_was_served_loses_it_alone() {
         let (good, bad) = (Party::of("", "g", "good"), Party::of("", "g", "bad"));
         let mut breakers = Breakers::default();
         let ends: Vec<_> = (0..5).map(|_| breakers.ended(Millis(0), bad, End::Fault)).collect();
         assert_eq!(ends[4], Some(Off::One(FIRST)));
-        assert_eq!(breakers.quarantined(Millis(0)), Some(FIRST), "nobody is served");
+        assert_eq!(breakers.quarantined(Millis(0)), Some(FIRST), "no service is served");
         assert_eq!(breakers.admit(Millis(1), good), Ok(()));
         breakers.ended(Millis(1), good, End::Good);
         assert_eq!(breakers.quarantined(Millis(1)), None);
@@ -320,10 +319,10 @@ mod tests {
         for _ in 0..5 {
             breakers.ended(Millis(2), good, End::Fault);
         }
-        assert_eq!(breakers.quarantined(Millis(2)), Some(FIRST), "it was, and is no more");
+        assert_eq!(breakers.quarantined(Millis(2)), Some(FIRST), "no service is served any longer");
     }
 
-    /// Anybody may ask about settings, and whoever breaks the plugin may be deleted.
+    /// Any user can validate settings, and a failing service may be deleted.
     #[test]
     fn nobody_is_missed_who_was_not_served() {
         let mut breakers = Breakers::default();
@@ -346,12 +345,12 @@ mod tests {
         breakers.ended(Millis(0), party("a"), End::Good);
         breakers.ended(Millis(1), party("b"), End::Good);
         let now = WINDOW + Millis(1);
-        breakers.ended(now, Party::default(), End::Good); // that it describes itself is no service
+        breakers.ended(now, Party::default(), End::Good); // `describe` does not count as serving a service.
         (0..4).for_each(|_| assert_eq!(breakers.ended(now, party("b"), End::Fault), None));
         assert_eq!(breakers.ended(now, party("a"), End::Fault), None, "not yet five of one service");
         assert_eq!(breakers.ended(now, party("b"), End::Fault), Some(Off::All(FIRST)));
         assert_eq!(breakers.admit(now, party("c")), Err(Off::All(FIRST)));
-        // one trial, whoever comes first
+        // One trial call, from the first caller.
         assert_eq!(breakers.admit(now + FIRST, party("c")), Ok(()));
         assert!(breakers.admit(now + FIRST, party("a")).is_err());
         breakers.ended(now + FIRST, party("c"), End::Good);
@@ -372,7 +371,7 @@ mod tests {
         assert_eq!(breakers.apart.len(), MOST_APART);
         assert_eq!(breakers.admit(Millis(0), party(7)), Err(Off::One(FIRST)));
         breakers.ended(FIRST + WINDOW, Party::default(), End::Fault);
-        assert_eq!(breakers.apart.len(), 1, "nobody asks for the others any more");
+        assert_eq!(breakers.apart.len(), 1, "stale breakers are evicted");
     }
 
     #[test]
@@ -439,6 +438,6 @@ mod tests {
         assert!(!opened(&mut breaker, 0, &[End::Neither; 100]));
         assert!(!opened(&mut breaker, 0, &[End::Fault; 4]));
         assert!(!opened(&mut breaker, 0, &[End::Neither]));
-        assert!(opened(&mut breaker, 0, &[End::Fault]), "nothing in between ends a row");
+        assert!(opened(&mut breaker, 0, &[End::Fault]), "a neutral outcome does not reset the count");
     }
 }

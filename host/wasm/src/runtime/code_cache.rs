@@ -1,23 +1,23 @@
-//! Compiled code, kept between starts.
+//! On-disk cache of compiled code.
 //!
-//! A `.cwasm` file is native code that this process will run, so nothing is taken from it unless this very
-//! installation wrote it:
+//! A `.cwasm` file is native code that this process executes, so it is loaded only if this installation wrote
+//! it:
 //!
-//! - The folder is the node's own: mode 0700, owned by the user the node runs as, no symbolic link. Anything else
-//!   and the cache is off.
-//! - A file's name is the sha256 of the component and of the compiler's own compatibility hash.
-//! - Each file is sealed with HMAC-SHA256 over its name and its bytes. The key is 32 random bytes in the file `key`
-//!   (mode 0600) of the same folder. Who can only write or exchange a `.cwasm` file, or copy one from another node
-//!   or under another name, cannot seal it. Who can read `key` is the node's own user, who could as well exchange
-//!   the node.
-//! - The seal is checked over the bytes in memory that are then given to wasmtime: no later change of the file
-//!   reaches running code.
-//! - Any mismatch deletes the file, and the component is compiled.
+//! - The directory must have mode 0700, be owned by the node's user and not be a symbolic link. Otherwise the
+//!   cache is disabled.
+//! - A file's name is the SHA-256 of the component and the compiler's compatibility hash.
+//! - Each file is authenticated with HMAC-SHA256 over its name and content. The key is 32 random bytes in the
+//!   file `key` (mode 0600) in the same directory. An attacker who can only write, replace or rename a
+//!   `.cwasm` file, or copy one from another node, cannot forge the MAC. Only the node's user can read `key`,
+//!   and that user could replace the binary anyway.
+//! - The MAC is verified over the in-memory bytes passed to wasmtime, so later changes to the file have no
+//!   effect.
+//! - On any mismatch the file is deleted and the component is recompiled.
 //!
-//! Compiled code never comes from an upload, a plugin folder or another node.
+//! Compiled code is never accepted from an upload, a plugin directory or another node.
 //!
-//! What no plugin uses any more stays for a while: a version is often taken back. Of more than [`MOST`] the code that was used
-//! longest ago goes.
+//! Unused code is retained because rollbacks are common. Above [`MAX_UNUSED_BYTES`], the least recently used
+//! code is evicted.
 
 use crate::clock_random::wall_time;
 use muster_base::atomic_file::{self, AtomicFile, Fsync, PRIVATE};
@@ -35,30 +35,30 @@ use std::{
 use wasmtime::{Engine, component::Component};
 
 const SEAL: usize = 32;
-/// Bytes of code that no plugin uses. One in Python has 50 MB.
+/// Maximum size of code that no plugin uses. A Python plugin compiles to 50 MB.
 const MOST: u64 = 512 << 20;
 
-/// The folder of compiled code.
+/// Directory of compiled code.
 pub(crate) struct Cache {
     folder: PathBuf,
     key: [u8; 32],
-    /// whether there is more than at the last look
+    /// Whether a file was added since the last eviction pass.
     grew: AtomicBool,
 }
 
-/// Why the cache is off.
+/// Reason why the cache is disabled.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CacheError {
-    #[error("{0} is not a folder of this node's own user with mode 0700")]
+    #[error("{0} is not a directory with mode 0700 owned by the node's user")]
     NotOurs(PathBuf),
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("no random bytes for the key")]
+    #[error("failed to generate a random key")]
     NoRandom,
 }
 
 impl Cache {
-    /// Opens the folder, creating it and its key when they are missing.
+    /// Opens the directory, creating it and its key if missing.
     pub(crate) fn open(folder: &Path) -> Result<Self, CacheError> {
         if let Some(parent) = folder.parent() {
             fs::create_dir_all(parent)?;
@@ -72,7 +72,7 @@ impl Cache {
         Ok(Self { folder: folder.to_owned(), key, grew: AtomicBool::new(false) })
     }
 
-    /// The component's compiled code, when this installation compiled it before.
+    /// Returns the component's compiled code if this installation has cached it.
     pub(crate) fn take(&self, engine: &Engine, digest: &str) -> Option<Component> {
         let name = file_name(engine, digest);
         let path = self.folder.join(&name);
@@ -81,11 +81,11 @@ impl Cache {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => return self.distrust(&path, &error.to_string()),
         };
-        let Some(code) = self.unseal(&name, &bytes) else { return self.distrust(&path, "wrong seal") };
+        let Some(code) = self.unseal(&name, &bytes) else { return self.distrust(&path, "MAC mismatch") };
         match deserialize(engine, code) {
             Ok(component) => {
                 let used = FileTimes::new().set_accessed(UNIX_EPOCH + wall_time());
-                // at worst it goes earlier
+                // On failure the file is merely evicted earlier.
                 let _ = fs::File::open(&path).and_then(|file| file.set_times(used));
                 Some(component)
             }
@@ -93,7 +93,7 @@ impl Cache {
         }
     }
 
-    /// Keeps `component`'s compiled code for the next start.
+    /// Stores the compiled code of `component` for the next start.
     pub(crate) fn keep(&self, engine: &Engine, digest: &str, component: &Component) -> io::Result<()> {
         let name = file_name(engine, digest);
         let code = component.serialize().map_err(|error| io::Error::other(format!("{error:#}")))?;
@@ -107,9 +107,10 @@ impl Cache {
         written
     }
 
-    /// Where there is more than before: deletes code that was used longest ago until there is no more than [`MOST`] beside that
-    /// of the components `in_use`, named by their digests. What cannot be read or deleted is left: another process may be
-    /// doing the same.
+    /// If the cache has grown, evicts least recently used code until at most [`MAX_UNUSED_BYTES`] remain
+    /// besides the digests `in_use`.
+    ///
+    /// Files that cannot be read or deleted are skipped: another process may be evicting concurrently.
     pub(crate) fn make_room(&self, engine: &Engine, in_use: impl FnOnce() -> Vec<String>) {
         if !self.grew.swap(false, Ordering::Relaxed) {
             return;
@@ -139,9 +140,9 @@ impl Cache {
     }
 
     fn distrust<T>(&self, path: &Path, why: &str) -> Option<T> {
-        tracing::warn!(file = %path.display(), why, "compiled code is not taken from the cache");
+        tracing::warn!(file = %path.display(), why, "discarding cached compiled code");
         if let Err(error) = fs::remove_file(path) {
-            tracing::warn!(file = %path.display(), %error, "cannot delete it");
+            tracing::warn!(file = %path.display(), %error, "failed to delete cache file");
         }
         None
     }
@@ -149,7 +150,7 @@ impl Cache {
     fn unseal<'a>(&self, name: &str, bytes: &'a [u8]) -> Option<&'a [u8]> {
         let (seal, code) = bytes.split_at_checked(SEAL)?;
         let expected = self.seal(name, code);
-        // no early end: the time taken says nothing about the seal
+        // Constant-time comparison.
         let differs = seal.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b));
         (differs == 0).then_some(code)
     }
@@ -166,16 +167,16 @@ impl Cache {
     }
 }
 
-/// Native code from sealed bytes.
+/// Deserializes native code from authenticated bytes.
 #[allow(
     unsafe_code,
-    reason = "see the SAFETY comment: sealed by this installation, checked over these bytes"
+    reason = "see the SAFETY comment: these bytes were authenticated with this installation's key"
 )]
 fn deserialize(engine: &Engine, code: &[u8]) -> Result<Component, String> {
-    // SAFETY: `Component::deserialize` must only be given what `Component::serialize` gave. The caller has just
-    // checked, over these very bytes in memory, a seal that only this installation can make (see above), and seals
-    // are made only in `keep`, over the output of `serialize`. Wasmtime itself refuses code of another version,
-    // CPU or engine setting.
+    // SAFETY: `Component::deserialize` must only be given the output of `Component::serialize`. The caller
+    // has just verified, over these same in-memory bytes, a MAC that only this installation can compute (see
+    // above), and MACs are written only in `store`, over the output of `serialize`. Wasmtime itself rejects
+    // code built for another version, CPU or engine configuration.
     unsafe { Component::deserialize(engine, code) }.map_err(|error| format!("{error:#}"))
 }
 
@@ -194,7 +195,7 @@ fn file_name(engine: &Engine, digest: &str) -> String {
     format!("{}.cwasm", hex::encode(hasher.0.finalize()))
 }
 
-/// Refuses what another user could have written.
+/// Rejects a path that another user could have written.
 fn private(path: &Path, right_kind: bool) -> Result<(), CacheError> {
     let found = fs::symlink_metadata(path)?;
     let ours = fs::metadata("/proc/self")?.uid();
@@ -213,7 +214,7 @@ fn read_private(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The key of the seals; made on first use.
+/// Loads the HMAC key, generating it on first use.
 fn key(path: &Path) -> Result<[u8; 32], CacheError> {
     match read_private(path) {
         Ok(bytes) if bytes.len() == 32 => {
@@ -221,7 +222,7 @@ fn key(path: &Path) -> Result<[u8; 32], CacheError> {
             key.copy_from_slice(&bytes);
             return Ok(key);
         }
-        Ok(_) => tracing::warn!(file = %path.display(), "the cache's key is damaged; a new one is made"),
+        Ok(_) => tracing::warn!(file = %path.display(), "code cache key is corrupt; generating a new one"),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error.into()),
     }

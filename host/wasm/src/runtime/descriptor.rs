@@ -1,41 +1,41 @@
-//! What a plugin says about itself, and whether it can be true.
+//! Validation of a plugin's descriptor.
 
 use crate::bindings::since_v0_1_4::types;
 use muster_core::plugin::{Descriptor, SettingKind, SettingProblem, SettingSpec};
 use std::collections::BTreeSet;
 
-/// Settings that one plugin may have.
+/// Maximum number of settings per plugin.
 const MAX_SETTINGS: usize = 64;
-/// Words of one choice.
+/// Maximum number of values of a choice setting.
 const MAX_WORDS: usize = 64;
-/// Bytes of a name, a key or a word.
+/// Maximum length of a name, key or choice value, in bytes.
 const MAX_WORD: usize = 64;
-/// Bytes of a summary or a default.
+/// Maximum length of a summary or default, in bytes.
 const MAX_TEXT: usize = 1024;
-/// Problems that one validation may report.
+/// Maximum number of problems reported by one validation.
 const MAX_PROBLEMS: usize = 64;
 
-/// Core's words for a description, once it is known to make sense. Nothing `expected` takes any name: for looking
-/// at a component that nobody wrote a manifest for yet.
+/// Validates a descriptor and converts it to the core type. An empty `expected` accepts any name, for
+/// inspecting a component that has no manifest yet.
 pub(crate) fn checked(said: types::Descriptor, expected: &str) -> Result<Descriptor, String> {
     if !expected.is_empty() && said.name != expected {
         let name = crate::sanitize::one_line(&said.name, MAX_WORD);
-        return Err(format!("it calls itself {name:?}, its manifest says {expected:?}"));
+        return Err(format!("the component is named {name:?}, but its manifest says {expected:?}"));
     }
     if !is_version(&said.version) {
-        return Err("its version is not of the form 1.2.3".into());
+        return Err("version must have the form 1.2.3".into());
     }
     if said.summary.len() > MAX_TEXT {
-        return Err(format!("its summary has more than {MAX_TEXT} bytes"));
+        return Err(format!("summary exceeds {MAX_TEXT} bytes"));
     }
     if said.settings.len() > MAX_SETTINGS {
-        return Err(format!("it has {} settings, at most {MAX_SETTINGS} are accepted", said.settings.len()));
+        return Err(format!("{} settings are declared; at most {MAX_SETTINGS} are allowed", said.settings.len()));
     }
     let mut keys = BTreeSet::new();
     for setting in &said.settings {
         check_setting(setting)?;
         if !keys.insert(&setting.key) {
-            return Err(format!("setting '{}' is there twice", setting.key));
+            return Err(format!("setting '{}' is declared twice", setting.key));
         }
     }
     Ok(Descriptor {
@@ -50,34 +50,34 @@ fn check_setting(setting: &types::Setting) -> Result<(), String> {
     if !is_word(&setting.key) {
         let key = crate::sanitize::one_line(&setting.key, MAX_WORD);
         return Err(format!(
-            "setting {key:?}: a key has 1 to {MAX_WORD} printable ASCII characters, no spaces"
+            "setting {key:?}: key must be 1 to {MAX_WORD} printable ASCII characters without spaces"
         ));
     }
     let wrong = |what: String| Err(format!("setting '{}': {what}", setting.key));
     if setting.summary.len() > MAX_TEXT || setting.default.as_ref().is_some_and(|text| text.len() > MAX_TEXT)
     {
-        return wrong(format!("its summary or default has more than {MAX_TEXT} bytes"));
+        return wrong(format!("summary or default exceeds {MAX_TEXT} bytes"));
     }
     match &setting.kind {
         types::Kind::Integer((low, high)) if low > high => {
-            return wrong(format!("no number is from {low} to {high}"));
+            return wrong(format!("range {low} to {high} is empty"));
         }
         types::Kind::Choice(words) => {
             let distinct: BTreeSet<_> = words.iter().collect();
             if words.is_empty() || words.len() > MAX_WORDS || distinct.len() < words.len() {
-                return wrong(format!("a choice has 1 to {MAX_WORDS} different words"));
+                return wrong(format!("a choice must have 1 to {MAX_WORDS} distinct values"));
             }
             if !words.iter().all(|word| is_word(word)) {
-                return wrong("a word of its choice is empty, too long or not printable".into());
+                return wrong("a choice value is empty, too long or not printable".into());
             }
         }
-        types::Kind::Secret if setting.default.is_some() => return wrong("a secret has no default".into()),
+        types::Kind::Secret if setting.default.is_some() => return wrong("a secret must have no default".into()),
         _ => {}
     }
     check_default(setting)
 }
 
-/// A default is judged as if the operator had written it.
+/// Validates a default like a value supplied by the operator.
 fn check_default(setting: &types::Setting) -> Result<(), String> {
     let Some(default) = &setting.default else { return Ok(()) };
     let spec = spec(setting.clone());
@@ -89,7 +89,7 @@ fn check_default(setting: &types::Setting) -> Result<(), String> {
         settings: vec![spec],
     };
     match alone.problems(&[(key, default.clone())].into()).first() {
-        Some(problem) => Err(format!("its default for setting '{}' {}", problem.key, problem.message)),
+        Some(problem) => Err(format!("default for setting '{}' {}", problem.key, problem.message)),
         None => Ok(()),
     }
 }
@@ -123,7 +123,7 @@ fn spec(setting: types::Setting) -> SettingSpec {
     }
 }
 
-/// Core's words for what a plugin finds wrong with settings.
+/// Converts the setting problems reported by a plugin to the core type.
 pub(crate) fn problems(said: Vec<types::Problem>) -> Vec<SettingProblem> {
     let fit = |problem: types::Problem| SettingProblem {
         key: crate::sanitize::one_line(&problem.key, MAX_WORD),
@@ -167,11 +167,11 @@ mod tests {
         let choice = |words: &[&str]| Kind::Choice(words.iter().map(|w| (*w).to_owned()).collect());
         for (lie, says) in [
             (vec![setting("a", Kind::Text, None), setting("a", Kind::Text, None)], "twice"),
-            (vec![setting("n", Kind::Integer((5, 1)), None)], "no number"),
+            (vec![setting("n", Kind::Integer((5, 1)), None)], "is empty"),
             (vec![setting("n", Kind::Integer((1, 5)), Some("6"))], "default"),
             (vec![setting("f", Kind::Boolean, Some("yes"))], "true or false"),
-            (vec![setting("m", choice(&[]), None)], "words"),
-            (vec![setting("m", choice(&["a", "a"]), None)], "different"),
+            (vec![setting("m", choice(&[]), None)], "values"),
+            (vec![setting("m", choice(&["a", "a"]), None)], "distinct"),
             (vec![setting("m", choice(&["a"]), Some("b"))], "must be one of"),
             (vec![setting("p", Kind::Secret, Some("x"))], "no default"),
             (vec![setting("", Kind::Text, None)], "key"),
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn another_name_or_no_version_is_a_lie_too() {
-        assert!(checked(said(vec![]), "Y").unwrap_err().contains("calls itself"));
+        assert!(checked(said(vec![]), "Y").unwrap_err().contains("is named"));
         for version in ["", "1", "1.2", "a.b.c", "1.2.3.4", "1.2.3 x"] {
             let lie = types::Descriptor { version: version.into(), ..said(vec![]) };
             assert!(checked(lie, "X").is_err(), "{version:?}");

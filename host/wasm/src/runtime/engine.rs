@@ -1,6 +1,6 @@
-//! The wasmtime engine, its instance pool and the thread that counts its epochs.
+//! The wasmtime engine, its instance pool and the epoch thread.
 //!
-//! Every setting was measured; the figures and the reasons are in `host/wasm/README.md`.
+//! Every setting was benchmarked; see `host/wasm/README.md` for figures and rationale.
 
 use super::pool_size::{self, COMPACT_GUARD, MIN_POOL, PoolSize, ProcessLimits};
 use crate::HostError;
@@ -15,18 +15,18 @@ use std::{
 };
 use wasmtime::{Config, Enabled, Engine, EngineWeak, InstanceAllocationStrategy, PoolingAllocationConfig};
 
-/// Length of an epoch: how often a running guest is interrupted.
+/// Epoch length: the interval at which a running guest is interrupted.
 pub(crate) const TICK: Duration = Duration::from_millis(1);
 
-/// Pool slots beyond which `vm.max_map_count` (65,530 on Linux) is at risk: a slot costs 2 mappings and a live
-/// instance 4 more.
+/// Maximum number of pool slots. More would risk exceeding `vm.max_map_count` (65,530 on Linux): a slot needs
+/// 2 mappings and a live instance 4 more.
 pub const MAX_POOL: u32 = 4096;
 
-/// Stack that a guest may use, and the stack of its fiber: the difference is for host functions, which run on it.
+/// Stack sizes of a guest and of its fiber. The difference is for host functions, which run on the fiber.
 const WASM_STACK: usize = 512 << 10;
 const FIBER_STACK: usize = 1 << 20;
 
-/// Ticks without any call after which the epoch thread goes to sleep.
+/// Number of ticks without a call after which the epoch thread parks.
 const IDLE_TICKS: u32 = 100;
 
 /// Builds the engine with room for `wanted` instances at once, or for as many as fit. Returns it with that number.
@@ -59,7 +59,7 @@ fn config(PoolSize { slots, is_compact }: PoolSize) -> Config {
         .memory_init_cow(true)
         .max_wasm_stack(WASM_STACK)
         .async_stack_size(FIBER_STACK)
-        // it would use every core while clients are being served
+        // Parallel compilation would take every core while clients are being served.
         .parallel_compilation(false);
     if is_compact {
         config.memory_reservation(MAX_MEMORY).memory_guard_size(COMPACT_GUARD).memory_may_move(false);
@@ -72,22 +72,22 @@ fn pool(slots: u32) -> PoolingAllocationConfig {
     pool.total_component_instances(slots)
         .total_stacks(slots)
         .total_memories(slots)
-        // a Python guest needs about 30 core instances
+        // A Python guest needs about 30 core instances.
         .total_core_instances(8 * slots)
         .total_tables(4 * slots)
-        // ceilings; the limiter of a store sets each plugin's own bounds
+        // Upper limits; each store's limiter enforces the per-plugin limits.
         .max_memory_size(usize::try_from(MAX_MEMORY).unwrap_or(usize::MAX))
         .table_elements(50_000)
         .max_memories_per_component(4)
         .max_unused_warm_slots(64)
         .linear_memory_keep_resident(256 << 10)
         .table_keep_resident(64 << 10)
-        // resets only dirty pages: 7 us instead of 25 us for a fresh instance (trap 3)
+        // Resets only dirty pages: 7 us instead of 25 us per fresh instance (pitfall 3).
         .pagemap_scan(Enabled::Auto);
     pool
 }
 
-/// Advances the engine's epoch while guests run; sleeps while none does; ends with its owner.
+/// Thread that advances the engine's epoch while guests run. Parks when idle and exits when dropped.
 pub(crate) struct Ticker {
     shared: Arc<Ticking>,
     thread: Option<JoinHandle<()>>,
@@ -112,7 +112,7 @@ impl Ticker {
         Ok(Self { shared, thread: Some(thread) })
     }
 
-    /// Keeps the epochs going until the guard is dropped.
+    /// Keeps the epoch advancing until the guard is dropped.
     pub(crate) fn running(&self) -> Running<'_> {
         self.shared.calls.fetch_add(1, Ordering::SeqCst);
         if self.shared.parked.load(Ordering::SeqCst) {
@@ -132,12 +132,12 @@ impl Drop for Ticker {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::SeqCst);
         self.wake();
-        // it ends within a tick; waiting for it here could block an async thread
+        // The thread exits within a tick; joining it could block an async thread.
         drop(self.thread.take());
     }
 }
 
-/// A call is running.
+/// Marks a call as running.
 pub(crate) struct Running<'a>(&'a Ticking);
 
 impl Drop for Running<'_> {
@@ -152,7 +152,7 @@ impl Ticking {
         while !self.stop.load(Ordering::SeqCst) {
             #[allow(
                 clippy::disallowed_methods,
-                reason = "the epoch thread is a clock, it waits for nothing else"
+                reason = "the epoch thread is a dedicated timer"
             )]
             thread::sleep(TICK);
             let Some(engine) = engine.upgrade() else { return };
@@ -166,8 +166,8 @@ impl Ticking {
         }
     }
 
-    /// Sleeps until a call or the end wakes it. Both orders of "call begins" and "thread parks" end awake: one of
-    /// the two sees what the other wrote.
+    /// Parks until a call starts or the ticker stops. No wakeup is lost: in either order, one side sees the
+    /// other's write.
     fn park(&self) {
         self.parked.store(true, Ordering::SeqCst);
         while self.calls.load(Ordering::SeqCst) == 0 && !self.stop.load(Ordering::SeqCst) {

@@ -1,4 +1,4 @@
-//! What can be said of a component without running it.
+//! Static inspection of a component.
 
 use crate::LoadError;
 use muster_core::plugin::PluginKind;
@@ -6,11 +6,11 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use wasmparser::{BinaryReaderError, Chunk, Parser, Payload};
 
-/// Bytes of the largest component that is looked at.
+/// Maximum size of a component.
 pub const MAX_COMPONENT: usize = 64 << 20;
-/// The versions of `muster:plugin` that this host has: same major and minor number.
+/// Major and minor version of `muster:plugin` that this host supports.
 pub(crate) const API: (u64, u64) = (0, 1);
-/// The interface whose export makes a component a plugin of a kind, and its world.
+/// The exported interface that identifies each plugin kind, and its world.
 const EXPORTS: [(&str, PluginKind, &str); 4] = [
     ("muster:plugin/prober", PluginKind::HealthCheck, "health-probe"),
     ("muster:plugin/checker", PluginKind::HealthCheck, "health-check"),
@@ -18,23 +18,23 @@ const EXPORTS: [(&str, PluginKind, &str); 4] = [
     ("muster:plugin/filter", PluginKind::PushFilter, "push-filter"),
 ];
 
-/// A component's outside.
+/// Static properties of a component.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Inspection {
-    /// which kind of plugin it is
+    /// Plugin kind.
     #[serde(serialize_with = "world")]
     pub kind: PluginKind,
-    /// the world that it was made for, such as `muster:plugin/health-check@0.1.0`
+    /// Target world, such as `muster:plugin/health-check@0.1.0`.
     pub world: String,
-    /// version of `muster:plugin` that it was made for
+    /// Target version of `muster:plugin`.
     pub api: String,
-    /// interfaces that it wants from the host, in the component's order
+    /// Imported interfaces, in the component's order.
     pub imports: Vec<String>,
-    /// interfaces that it offers
+    /// Exported interfaces.
     pub exports: Vec<String>,
-    /// bytes of the component
+    /// Size in bytes.
     pub size: usize,
-    /// lower-case hex digest of the bytes
+    /// Lower-case hex digest of the component.
     pub sha256: String,
 }
 
@@ -42,10 +42,10 @@ fn world<S: serde::Serializer>(kind: &PluginKind, out: S) -> Result<S::Ok, S::Er
     out.serialize_str(kind.world())
 }
 
-/// Reads a component's imports and exports; runs nothing of it.
+/// Reads a component's imports and exports without running it.
 ///
 /// # Errors
-/// [`LoadError::TooLarge`], [`LoadError::NotAComponent`], [`LoadError::NoWorld`].
+/// Returns [`LoadError::TooLarge`], [`LoadError::NotAComponent`] or [`LoadError::NoWorld`].
 pub fn inspect(wasm: &[u8]) -> Result<Inspection, LoadError> {
     if wasm.len() > MAX_COMPONENT {
         return Err(LoadError::TooLarge { size: wasm.len(), max: MAX_COMPONENT });
@@ -66,7 +66,7 @@ pub fn inspect(wasm: &[u8]) -> Result<Inspection, LoadError> {
     Ok(Inspection { kind, world, api, imports, exports, size: wasm.len(), sha256 })
 }
 
-/// The imports and the exports, by name.
+/// Returns the names of the imports and exports.
 fn interfaces(wasm: &[u8]) -> Result<(Vec<String>, Vec<String>), LoadError> {
     let unreadable = |text: &str| LoadError::NotAComponent(crate::sanitize::one_line(text, 512));
     if let Some(what) = what_else(wasm) {
@@ -87,12 +87,12 @@ struct Outside {
     has_code: bool,
 }
 
-/// Reads only what stands outside, which takes microseconds: the compiler checks the rest.
+/// Parses only the top-level sections, which takes microseconds. The compiler validates the rest.
 fn outside(wasm: &[u8]) -> Result<Outside, String> {
     let text = |error: BinaryReaderError| error.to_string();
     let (mut parser, mut rest, mut found) = (Parser::new(0), wasm, Outside::default());
     loop {
-        // more than all there is cannot be asked for
+        // The input is complete, so the parser cannot need more data.
         let Chunk::Parsed { consumed, payload } = parser.parse(rest, true).map_err(text)? else {
             return Ok(found);
         };
@@ -101,7 +101,7 @@ fn outside(wasm: &[u8]) -> Result<Outside, String> {
             Payload::ModuleSection { unchecked_range: within, .. }
             | Payload::ComponentSection { unchecked_range: within, .. } => {
                 found.has_code = true;
-                rest = rest.get(within.len()..).ok_or("it is cut: its end is missing")?;
+                rest = rest.get(within.len()..).ok_or("it is truncated")?;
             }
             Payload::ComponentImportSection(imports) => {
                 for import in imports {
@@ -119,24 +119,24 @@ fn outside(wasm: &[u8]) -> Result<Outside, String> {
     }
 }
 
-/// What these bytes are when the first of them say already that they are no component.
+/// Describes the file if its header shows that it is not a component.
 fn what_else(wasm: &[u8]) -> Option<&'static str> {
-    // magic number, version, layer. Source: "Component Definitions" of the component model, Binary.md
+    // Magic number, version, layer. Source: "Component Definitions" in the component model's Binary.md.
     match wasm {
         [0, b'a', b's', b'm', _, _, 1, 0, ..] => None,
         [0, b'a', b's', b'm', 1, 0, 0, 0, ..] => Some(
-            "it is a core module, as compilers make it for wasm32-unknown-unknown and wasm32-wasip1: build it for \
-             wasm32-wasip2, or wrap it with `wasm-tools component new`",
+            "it is a core module, as built for wasm32-unknown-unknown and wasm32-wasip1: build it \
+             for wasm32-wasip2, or wrap it with `wasm-tools component new`",
         ),
-        [0, b'a', b's', b'm', ..] => Some("it is cut, or of a version of WebAssembly that is not known"),
+        [0, b'a', b's', b'm', ..] => Some("it is truncated or uses an unknown WebAssembly version"),
         _ if wasm.trim_ascii_start().starts_with(b"(") => {
-            Some("it is WebAssembly in its text form: make it binary with `wasm-tools parse`")
+            Some("it is in the WebAssembly text format: convert it with `wasm-tools parse`")
         }
         _ => Some("it does not begin with the WebAssembly magic number"),
     }
 }
 
-/// Whether a component made for version `api` runs here: same major and minor number, whatever the patch.
+/// Returns whether version `api` is supported: major and minor must match, the patch is ignored.
 pub(crate) fn is_supported(api: &str) -> bool {
     let mut numbers = api.split(['.', '-', '+']).map(str::parse::<u64>);
     matches!((numbers.next(), numbers.next()), (Some(Ok(major)), Some(Ok(minor))) if (major, minor) == API)
@@ -156,13 +156,13 @@ mod tests {
 
     #[test]
     fn a_core_module_is_called_one() {
-        // exports a function `check`
+        // Exports a function `check`.
         let core = b"\0asm\x01\0\0\0\x01\x05\x01\x60\0\x01\x7f\x03\x02\x01\0\x07\x09\x01\x05check\0\0\x0a\x06\x01\x04\0\x41\x01\x0b";
         let said = |bytes: &[u8]| inspect(bytes).unwrap_err().to_string();
         assert!(said(core).starts_with("not a WebAssembly component: it is a core module"), "{}", said(core));
         assert!(said(core).contains("wasm32-wasip2"));
         assert!(said(b"\n(component)").contains("text form"));
-        assert!(said(b"\0asm\x01\0").contains("is cut"));
+        assert!(said(b"\0asm\x01\0").contains("is truncated"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! From bytes and a manifest to a plugin that can be called.
+//! The load pipeline: from bytes and a manifest to a callable plugin.
 //!
-//! In this order, so that each step only meets what the one before let through: size and form, digest, kind and
-//! version, imports against grants (nothing has been compiled yet), compiled code, link, description.
+//! Each step sees only what passed the previous one: size and format, digest, kind and version, imports
+//! against grants (all before compiling), then compilation, linking and the descriptor.
 
 use crate::input::sealed_secrets::Sealed;
 use crate::runtime::call::{self, Describe, Failure, Request};
@@ -15,7 +15,7 @@ use crate::{Inspection, LoadError, Manifest};
 use std::sync::{Arc, PoisonError};
 use wasmtime::component::Component;
 
-/// Everything that can be said without compiling it.
+/// Runs all checks that do not require compiling.
 pub(crate) fn examine(wasm: &[u8], manifest: &Manifest) -> Result<Inspection, LoadError> {
     let found = inspect(wasm)?;
     let plugin = &manifest.plugin;
@@ -40,7 +40,8 @@ pub(crate) fn examine(wasm: &[u8], manifest: &Manifest) -> Result<Inspection, Lo
     Ok(found)
 }
 
-/// Compiles (or takes from the cache) and links. Takes long: not for async threads.
+/// Compiles the component, or loads it from the cache, and links it. Blocks for a long time: do not call on
+/// async threads.
 pub(crate) fn prepare<W: World>(
     core: &Arc<Core>,
     cache: Option<&Cache>,
@@ -66,18 +67,18 @@ fn compiled(core: &Core, cache: Option<&Cache>, wasm: &[u8], digest: &str) -> wa
         return Ok(component);
     }
     let _turn = core.compiling.lock().unwrap_or_else(PoisonError::into_inner);
-    // another node may have compiled it meanwhile, over the same cache
+    // Another node sharing the cache may have compiled it in the meantime.
     if let Some(component) = kept() {
         return Ok(component);
     }
     let component = Component::from_binary(&core.engine, wasm)?;
     if let Some(Err(error)) = cache.map(|cache| cache.keep(&core.engine, digest, &component)) {
-        tracing::warn!(%error, "compiled code is not kept for the next start");
+        tracing::warn!(%error, "failed to cache compiled code");
     }
     Ok(component)
 }
 
-/// Asks the plugin what it is, and takes nothing on trust.
+/// Fetches and validates the plugin's descriptor.
 pub(crate) async fn describe<W: World>(plugin: Plugin<W>) -> Result<Plugin<W>, LoadError> {
     let wrong = |text| LoadError::Description { plugin: plugin.name.to_string(), text };
     let report = call::call(&plugin, Request::about(), &Describe).await;
@@ -85,7 +86,7 @@ pub(crate) async fn describe<W: World>(plugin: Plugin<W>) -> Result<Plugin<W>, L
         Ok(said) => said,
         Err(Failure::Plugin(error)) => return Err(LoadError::Describe(error)),
         Err(Failure::OutsideTooSlow | Failure::EndpointTooSlow) => {
-            return Err(wrong("it waited for something outside".into()));
+            return Err(wrong("describe timed out waiting for I/O".into()));
         }
     };
     let descriptor = descriptor::checked(said, &plugin.name).map_err(wrong)?;

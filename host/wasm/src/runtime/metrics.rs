@@ -1,4 +1,4 @@
-//! Counters of one plugin: calls, ends by kind, a histogram of times.
+//! Per-plugin metrics: calls, outcomes and a duration histogram.
 
 use crate::PluginError;
 use muster_base::histogram::DurationHistogram;
@@ -9,29 +9,30 @@ use std::{
     time::Duration,
 };
 
-/// Number of buckets for call durations: four for each doubling, from 1 us to over an hour.
+/// Number of duration buckets: four per doubling, from 1 us to over an hour.
 const BUCKETS: u8 = 132;
 
-/// What a plugin did since it was loaded.
+/// Metrics of a plugin since it was loaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// calls that ended, whatever their end
+    /// Completed calls, regardless of outcome.
     pub calls: u64,
-    /// calls without an answer, by [`PluginError::code`]
+    /// Failed calls, by [`PluginError::code`].
     pub faults: BTreeMap<&'static str, u64>,
-    /// half of the calls took at most this long, in microseconds; at most 19 % too high
+    /// Median call duration in microseconds. Overestimates by at most 19 %.
     pub p50_us: u64,
-    /// 99 of 100 calls took at most this long, in microseconds; at most 19 % too high
+    /// 99th percentile of the call duration in microseconds. Overestimates by at most 19 %.
     pub p99_us: u64,
-    /// health checks: verdicts, by [`Outcome::word`]
+    /// Verdicts of a health check, by [`Outcome::word`].
     pub verdicts: BTreeMap<&'static str, u64>,
-    /// CPU time of all calls, milliseconds. Sampled: a call is charged a millisecond when one ends while it runs
+    /// Total CPU time in milliseconds. Sampled: a call is charged for each 1 ms tick that occurs while it
+    /// runs.
     pub cpu_ms: u64,
-    /// the largest linear memory of an instance, bytes
+    /// Peak linear memory of an instance, in bytes.
     pub memory: u64,
 }
 
-/// Every outcome, in the order of its counters.
+/// All outcomes, in counter order.
 const OUTCOMES: [Outcome; 5] =
     [Outcome::Passed, Outcome::Warning, Outcome::Failed, Outcome::FailedNow, Outcome::Inconclusive];
 
@@ -64,7 +65,7 @@ impl Default for Meter {
 }
 
 impl Meter {
-    /// A call ended with an answer.
+    /// Records a completed call.
     pub fn answered(&self, took: Duration) {
         self.times.observe(took);
     }
@@ -76,14 +77,13 @@ impl Meter {
         }
     }
 
-    /// A health check gave a verdict.
     pub(crate) fn judged(&self, outcome: Outcome) {
         if let Some(at) = OUTCOMES.iter().position(|one| *one == outcome) {
             self.verdicts[at].fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// A call used so much, milliseconds and bytes.
+    /// Records a call's CPU time in milliseconds and its memory in bytes.
     pub(crate) fn used(&self, cpu_ms: u64, memory: u64) {
         if cpu_ms > 0 {
             self.cpu_ms.fetch_add(cpu_ms, Ordering::Relaxed);
@@ -93,7 +93,7 @@ impl Meter {
         }
     }
 
-    /// The counts so far.
+    /// Returns the current values.
     pub fn read(&self) -> Counters {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let verdicts = OUTCOMES.iter().zip(&self.verdicts).map(|(one, count)| (one.word(), load(count)));

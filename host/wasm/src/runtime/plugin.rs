@@ -1,4 +1,4 @@
-//! One loaded plugin: its code, its bounds, its idle instances, its quarantine and its counters.
+//! A loaded plugin version: its code, limits, idle instances, quarantine state and metrics.
 
 use crate::PluginError;
 use crate::input::requests::CheckCall;
@@ -27,31 +27,31 @@ use std::{
 use tokio::{sync::Semaphore, time::Instant};
 use wasmtime::{Engine, Store, UpdateDeadline};
 
-/// Bytes that one host call may take over from the guest.
+/// Maximum number of bytes that one host call may copy from the guest.
 const HOSTCALL_BYTES: usize = 1 << 20;
-/// Idle time after which an instance is thrown away.
+/// Idle time after which an instance is discarded.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// What all plugins of a host share.
+/// State shared by all plugins of a host.
 pub(crate) struct Core {
     pub(crate) engine: Engine,
-    /// held by whoever compiles: that takes a core, and others run on this machine
+    /// Serialises compilation, which takes a whole core on a shared machine.
     pub(crate) compiling: Mutex<()>,
     pub(crate) ticker: Ticker,
-    /// calls over all plugins; fewer than the pool has slots
+    /// Permits for calls across all plugins; fewer than the pool has slots.
     pub(crate) in_flight: Semaphore,
     pub(crate) idle: IdleRoom,
     pub(crate) began: Instant,
-    /// places beyond their targets that the operator allows health checks, by name
+    /// Hosts besides their targets that the operator allows health checks to reach, by plugin name.
     pub(crate) granted: Operator,
-    /// what the operator lets plugins use at most, by name
+    /// The operator's resource caps, by plugin name.
     pub(crate) bounds: BTreeMap<String, Bounds>,
-    /// whom names of such places are asked of; none means the servers of `/etc/resolv.conf`
+    /// DNS server for resolving granted hosts. `None` uses the servers in `/etc/resolv.conf`.
     pub(crate) name_server: Option<SocketAddr>,
 }
 
-/// Places for idle instances over all plugins: the slots of the pool that calls in flight cannot need. So no plugin's
-/// idle instances can stand in the way of another one's calls.
+/// Pool slots for idle instances across all plugins: those not reserved for in-flight calls. One plugin's
+/// idle instances therefore never block another's calls.
 pub(crate) struct IdleRoom(AtomicUsize);
 
 impl IdleRoom {
@@ -71,9 +71,9 @@ impl IdleRoom {
 /// One version of one plugin.
 pub(crate) struct Plugin<W: World> {
     pub(crate) name: Arc<str>,
-    /// with the limits that count
+    /// The manifest with the effective limits.
     pub(crate) manifest: Manifest,
-    /// the limits that it asks for
+    /// Limits before the operator's caps were applied.
     asked: Limits,
     narrowed: Narrowed,
     pub(crate) descriptor: Arc<Descriptor>,
@@ -81,25 +81,24 @@ pub(crate) struct Plugin<W: World> {
     pub(crate) core: Arc<Core>,
     pub(crate) meter: Meter,
     pub(crate) permits: Semaphore,
-    /// what it may reach beyond its targets
+    /// Hosts that it may reach besides its targets.
     pub(crate) beyond: Arc<Beyond>,
-    /// secrets that it is not told
+    /// Secrets hidden from the guest.
     pub(crate) sealed: Sealed,
-    /// how its checks begin
     pub(crate) openings: Openings,
-    /// connections that its checks left to the next ones
+    /// Connections pooled by its probes.
     pool: Pool,
     pre: W::Pre,
     breakers: Mutex<Breakers>,
     idle: Mutex<Vec<Box<Guest<W>>>>,
-    /// a newer version took its place: nothing is kept any more
+    /// Replaced by another version; nothing is pooled any more.
     retired: AtomicBool,
-    /// an operator wants it not to be called
+    /// Disabled by an operator.
     called_off: AtomicBool,
     has_secrets: bool,
 }
 
-/// One instance. Always boxed: it goes from hand to hand.
+/// One instance. Always boxed because it is moved often.
 pub(crate) struct Guest<W: World> {
     pub(crate) store: Store<GuestState>,
     pub(crate) exports: W::Exports,
@@ -109,7 +108,7 @@ pub(crate) struct Guest<W: World> {
 }
 
 impl<W: World> Plugin<W> {
-    /// A plugin that has not been described yet.
+    /// Creates a plugin with a placeholder descriptor.
     pub(crate) fn new(
         core: Arc<Core>,
         mut manifest: Manifest,
@@ -127,7 +126,8 @@ impl<W: World> Plugin<W> {
             settings: Vec::new(),
         };
         let granted = core.granted.of(&manifest.plugin.name);
-        // in the older world a check is given its target, so nobody sees whether it looks at it
+        // The older world passes the target as an argument, so the host cannot tell whether the check reads
+        // it.
         let asks = |export: &String| export.starts_with("muster:plugin/prober@");
         let is_pure = manifest.instances.pure && inspection.exports.iter().any(asks);
         let beyond = Beyond { requested: manifest.grants.hosts.clone(), granted };
@@ -154,29 +154,30 @@ impl<W: World> Plugin<W> {
         }
     }
 
-    /// The manifest as it was signed, with the limits that it asks for.
+    /// Returns the manifest as signed, with its requested limits.
     pub(crate) fn signed_manifest(&self) -> Manifest {
         Manifest { limits: self.asked.clone(), ..self.manifest.clone() }
     }
 
-    /// The same plugin, now that it is known what it says about itself.
+    /// Sets the validated descriptor.
     pub(crate) fn described(self, descriptor: Descriptor, sealed: Sealed) -> Self {
-        // a sealed secret never comes into an instance
+        // Sealed secrets never enter an instance.
         let has_secrets = !sealed.has_all(&descriptor);
         Self { descriptor: Arc::new(descriptor), sealed, has_secrets, meter: Meter::default(), ..self }
     }
 
-    /// A call's time was up while something other than the target of a check had not answered.
+    /// Returns the error for a timeout of an endpoint other than a check's target.
     pub(crate) fn endpoint_timed_out(&self, after: Duration) -> PluginError {
         PluginError::EndpointTimedOut { plugin: self.name.to_string(), after }
     }
 
-    /// Who may share instances with `namespace`: everybody, as long as no secrets are involved.
+    /// Returns the key that isolates instances by namespace. `None` if no secrets are involved, so that all
+    /// namespaces share instances.
     pub(crate) fn realm(&self, namespace: &str) -> Option<Box<str>> {
         self.has_secrets.then(|| namespace.into())
     }
 
-    /// A new instance with `call` already begun: a guest's start is bounded like any call.
+    /// Creates an instance with `call` already started, so that instantiation runs under the call's limits.
     pub(crate) async fn instantiate(
         &self,
         call: CallState,
@@ -202,21 +203,21 @@ impl<W: World> Plugin<W> {
         Ok(Box::new(Guest { store, exports, calls: 0, since: self.core.began, realm }))
     }
 
-    /// The instance that was used last, if one is idle.
+    /// Takes the most recently used idle instance, if any.
     pub(crate) fn take_idle(&self, realm: Option<&str>) -> Option<Box<Guest<W>>> {
         let mut idle = self.idle();
         let at = idle.iter().rposition(|guest| guest.realm.as_deref() == realm)?;
         self.core.idle.give(1);
-        // the order is kept: what was used last is warm
+        // Preserve the order: the most recently used instance is warm.
         Some(idle.remove(at))
     }
 
-    /// Keeps an instance whose call went well; throws it away when it has done enough.
+    /// Pools an instance after a successful call, or discards it if it is spent.
     pub(crate) fn give_back(&self, mut guest: Box<Guest<W>>, now: Instant) {
         let bounds = &self.manifest.instances;
         guest.calls += 1;
         guest.since = now;
-        // sockets of its own could still be connected to the last target
+        // WASI sockets could still be connected to the previous target.
         let single = bounds.mode == InstanceMode::Fresh || self.manifest.grants.wasi_sockets;
         let state = guest.store.data();
         let spent = guest.calls >= bounds.calls || state.memory.is_swollen() || state.call.open > 0;
@@ -230,33 +231,33 @@ impl<W: World> Plugin<W> {
         }
     }
 
-    /// The connection that was left to this check.
+    /// Takes the pooled connection for this probe.
     pub(crate) fn kept(&self, call: &CheckCall) -> Option<Kept> {
         self.pool.take(call)
     }
 
-    /// Leaves a connection to the next check like this one.
+    /// Pools a connection for the next identical probe.
     pub(crate) fn keep(&self, call: &CheckCall, kept: Kept) {
         if self.manifest.instances.mode == InstanceMode::Fresh {
-            // nothing outlives a call
+            // In this mode no state survives a call.
             return;
         }
         self.pool.leave(call, kept);
-        // it may have been retired meanwhile
+        // The version may have been retired concurrently.
         if self.retired.load(Ordering::Acquire) {
             drop(self.pool.clear());
         }
     }
 
-    /// Everything that calls left to others is forgotten: it is in quarantine and shall show that it works, or is not called
-    /// any more. Whoever drops the answer closes connections, which takes a while.
+    /// Clears the replay cache and the connection pool, because the plugin is quarantined and must prove that
+    /// it works, or is retired. Dropping the returned value closes connections, which can be slow.
     #[must_use]
     pub(crate) fn forget(&self) -> impl Sized + use<W> {
         self.openings.forget();
         self.pool.clear()
     }
 
-    /// Throws away what has been idle for long.
+    /// Discards instances and connections that have been idle too long.
     pub(crate) fn sweep(&self, now: Instant) {
         self.pool.sweep(now);
         let mut idle = self.idle();
@@ -264,12 +265,12 @@ impl<W: World> Plugin<W> {
             idle.extract_if(.., |guest| now.saturating_duration_since(guest.since) >= IDLE).collect();
         drop(idle);
         self.core.idle.give(old.len());
-        // outside the lock: taking an instance apart takes a while
+        // Drop outside the lock: tearing down an instance is slow.
         drop(old);
     }
 
-    /// A newer version took its place: calls in flight finish, nothing is kept. What was kept is in the answer: taking it
-    /// apart takes a while.
+    /// Retires this version: in-flight calls finish, and nothing more is pooled. Returns the pooled
+    /// resources, which are slow to drop.
     #[must_use]
     pub(crate) fn retire(&self) -> impl Sized + use<W> {
         self.retired.store(true, Ordering::Release);
@@ -278,17 +279,16 @@ impl<W: World> Plugin<W> {
         (old, self.forget())
     }
 
-    /// It is the version in use again.
+    /// Marks this version as active again.
     pub(crate) fn revive(&self) {
         self.retired.store(false, Ordering::Release);
     }
 
-    /// Lets nobody call it, or everybody again.
     pub(crate) fn call_off(&self, off: bool) {
         self.called_off.store(off, Ordering::Release);
     }
 
-    /// Whether an operator called it off.
+    /// Returns whether an operator has disabled the plugin.
     pub(crate) fn is_called_off(&self) -> bool {
         self.called_off.load(Ordering::Acquire)
     }
@@ -297,7 +297,7 @@ impl<W: World> Plugin<W> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets a call begin, unless the plugin is in quarantine, for all or for whom the call serves.
+    /// Admits a call unless the plugin is disabled or quarantined, globally or for this caller.
     pub(crate) fn admit(&self, now: Instant, party: Party) -> Result<Admitted<'_>, PluginError> {
         if self.is_called_off() {
             return Err(PluginError::CalledOff { plugin: self.name.to_string() });
@@ -315,7 +315,8 @@ impl<W: World> Plugin<W> {
             })
     }
 
-    /// For how long the plugin serves nobody at least; none while it does, or nothing speaks against it.
+    /// Returns the minimum remaining quarantine if the plugin serves no caller, or `None` if it serves one or
+    /// has no recent faults.
     pub(crate) fn quarantined(&self) -> Option<Duration> {
         self.breakers()
             .quarantined(since(self.core.began, Instant::now()))
@@ -331,7 +332,7 @@ fn since(began: Instant, now: Instant) -> Millis {
     Millis(u64::try_from(now.saturating_duration_since(began).as_millis()).unwrap_or(u64::MAX))
 }
 
-/// A call that the breaker let through. Dropped without an end (the caller went away), it says nothing.
+/// A call admitted by the breaker. If dropped unfinished (the caller cancelled), its outcome is neutral.
 pub(crate) struct Admitted<'a> {
     breakers: &'a Mutex<Breakers>,
     began: Instant,
@@ -340,7 +341,7 @@ pub(crate) struct Admitted<'a> {
 }
 
 impl Admitted<'_> {
-    /// Says how and when the call ended. Whether that began a quarantine that leaves nobody whom the plugin serves.
+    /// Records the call's outcome. Returns whether it triggered a quarantine that leaves no caller served.
     pub(crate) fn ended(self, end: End, now: Instant) -> bool {
         let quarantined = self.tell(end, now);
         std::mem::forget(self);
@@ -360,11 +361,11 @@ impl Admitted<'_> {
                 tracing::warn!(
                     plugin,
                     for_ms,
-                    "plugin is in quarantine for a service that it keeps failing for"
+                    "plugin quarantined for one service after repeated faults"
                 );
             }
             Some(Off::All(Millis(for_ms))) => {
-                tracing::warn!(plugin, for_ms, "plugin is in quarantine after repeated faults");
+                tracing::warn!(plugin, for_ms, "plugin quarantined after repeated faults");
             }
         }
         serves_nobody
@@ -377,13 +378,13 @@ impl Drop for Admitted<'_> {
     }
 }
 
-/// The guest used up its CPU.
+/// The guest exceeded its CPU limit.
 #[derive(Debug, thiserror::Error)]
 #[error("out of CPU")]
 pub(crate) struct OutOfCpu;
 
-/// An epoch ended while the guest ran (or while it waited: that one is not counted). Yielding through tokio lets its
-/// timers and I/O be looked at; wasmtime's own yield does not (trap 1).
+/// Handles the end of an epoch. One that elapsed while the guest waited is not charged. Yields through tokio
+/// so that timers and I/O are polled, which wasmtime's own yield does not allow (pitfall 1).
 fn tick(call: &mut CallState) -> wasmtime::Result<UpdateDeadline> {
     if std::mem::take(&mut call.credit) {
         return Ok(UpdateDeadline::Continue(1));

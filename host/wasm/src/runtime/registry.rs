@@ -1,4 +1,4 @@
-//! The plugins that are loaded: a place for each name, whose versions come and go, and the threads that run them.
+//! Registry of loaded plugins, with one slot per name, and the runtime that executes them.
 
 use crate::error::PluginError;
 use crate::input::requests::LookupCall;
@@ -19,37 +19,37 @@ use tokio::{
     sync::Semaphore,
 };
 
-/// What a handle keeps alive.
+/// Host state kept alive by every handle.
 pub(crate) struct HostInner {
     pub(crate) core: Arc<Core>,
     pub(crate) cache: Option<Cache>,
-    /// places for those that are being loaded
+    /// Permits for concurrent loads.
     pub(crate) loading: Semaphore,
     pub(crate) checks: Registry<CheckWorld>,
     pub(crate) lookups: Registry<LookupWorld>,
     pub(crate) filters: Registry<FilterWorld>,
-    /// what a lookup was asked last, and which one: a new version of it is asked the same
+    /// The most recent lookup call and its plugin, for testing a candidate version with the same input.
     pub(crate) asked: ArcSwapOption<(Arc<str>, LookupCall)>,
     pub(crate) max_in_flight: usize,
     pub(crate) handle: Handle,
     pub(crate) runtime: Option<Runtime>,
 }
 
-/// A plugin's place: its versions come and go.
+/// Holds the active version of a plugin.
 pub(crate) struct Slot<W: World>(ArcSwap<Plugin<W>>);
 
 impl<W: World> Slot<W> {
-    /// The newest version.
+    /// Returns the active version.
     pub(crate) fn current(&self) -> Arc<Plugin<W>> {
         self.0.load_full()
     }
 }
 
-/// Which version a handle calls.
+/// The version that a handle calls.
 pub(crate) enum Of<W: World> {
-    /// the newest
+    /// Whichever is active.
     Newest(Arc<Slot<W>>),
-    /// this one
+    /// A fixed version.
     This(Arc<Plugin<W>>),
 }
 
@@ -75,7 +75,7 @@ pub(crate) type Registry<W> = RwLock<BTreeMap<String, Arc<Slot<W>>>>;
 
 impl Drop for HostInner {
     fn drop(&mut self) {
-        // a plain drop would wait for the threads, which must not be done in async code
+        // A plain drop would block on the threads, which async code must not do.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -83,7 +83,7 @@ impl Drop for HostInner {
 }
 
 impl HostInner {
-    /// Runs `task` on the guests' threads.
+    /// Runs `task` on the guest threads.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         plugin: &str,
@@ -100,36 +100,36 @@ impl HostInner {
     }
 }
 
-/// Whether a plugin is being called.
+/// Whether a plugin accepts calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PluginState {
-    /// it is
+    /// It accepts calls.
     Ready,
-    /// called off after repeated faults
+    /// It is quarantined after repeated faults.
     Quarantined {
-        /// when a trial call will be let through
+        /// Time until a trial call is admitted.
         retry_in: Duration,
     },
-    /// called off by an operator
+    /// An operator has disabled it.
     CalledOff,
 }
 
-/// What is known of a loaded plugin.
+/// Status of a loaded plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginInfo {
-    /// the word that selects it
+    /// Name that selects the plugin.
     pub name: String,
-    /// which of the three kinds
+    /// Plugin kind.
     pub kind: PluginKind,
-    /// its own version
+    /// Version from its descriptor.
     pub version: String,
-    /// its outside: world, imports, exports, size, digest
+    /// World, imports, exports, size and digest.
     pub inspection: Inspection,
-    /// what it can be told
+    /// Descriptor, including the settings schema.
     pub descriptor: Arc<Descriptor>,
-    /// whether it is being called
+    /// Whether it accepts calls.
     pub state: PluginState,
-    /// what it did since it was loaded
+    /// Metrics since it was loaded.
     pub counters: Counters,
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn each<W: World>(registry: &Registry<W>, mut what: impl FnMut(&Arc<P
     slots.iter().for_each(&mut what);
 }
 
-/// Answers the version that was there before, if it was another one.
+/// Activates `plugin`. Returns the previous version, if different.
 pub(crate) fn register<W: World>(registry: &Registry<W>, plugin: Arc<Plugin<W>>) -> Option<Arc<Plugin<W>>> {
     let mut slots = registry.write().unwrap_or_else(PoisonError::into_inner);
     plugin.revive();
@@ -154,7 +154,7 @@ pub(crate) fn register<W: World>(registry: &Registry<W>, plugin: Arc<Plugin<W>>)
     }
     let left = former.retire();
     drop(slots);
-    // outside the lock, for which every check waits
+    // Drop outside the lock, which every check takes.
     drop(left);
     Some(former)
 }

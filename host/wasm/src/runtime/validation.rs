@@ -1,4 +1,4 @@
-//! Validation of settings, the same for every kind.
+//! Settings validation for all plugin kinds.
 
 use crate::PluginError;
 use crate::input::sealed_secrets::{Sealed, lower};
@@ -11,10 +11,10 @@ use crate::sandbox::world::World;
 use muster_core::plugin::{SettingProblem, Settings};
 use std::sync::Arc;
 
-/// What a guest sees in the place of a secret.
+/// Value that a guest sees instead of a secret.
 const SECRET: &str = "secret";
 
-/// The schema first; only settings that fit it are shown to the plugin.
+/// Validates against the schema first. Only conforming settings are passed to the plugin.
 pub(crate) async fn validate<W: World>(
     host: &HostInner,
     plugin: Arc<Plugin<W>>,
@@ -33,7 +33,7 @@ pub(crate) async fn validate<W: World>(
 }
 
 async fn ask<W: World>(plugin: &Plugin<W>, settings: &Settings) -> Result<Vec<SettingProblem>, PluginError> {
-    // in the place of every secret there is a word already
+    // Secrets are already masked.
     let nothing = Sealed::default();
     let export = Validate(lower(&plugin.descriptor, &nothing, settings));
     let request = Request { party: Party::that_asks(settings), ..Request::about() };
@@ -41,7 +41,7 @@ async fn ask<W: World>(plugin: &Plugin<W>, settings: &Settings) -> Result<Vec<Se
     match report.result {
         Ok(said) => Ok(descriptor::problems(said)),
         Err(Failure::Plugin(error)) => Err(error),
-        // there is nothing outside to wait for
+        // There is no I/O to wait for.
         Err(Failure::OutsideTooSlow | Failure::EndpointTooSlow) => {
             Err(PluginError::Deadline { plugin: plugin.name.to_string(), after: report.took })
         }

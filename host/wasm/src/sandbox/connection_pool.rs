@@ -1,5 +1,5 @@
-//! Connections that checks leave to the next check of the same target with the same settings: a login costs more than what
-//! is asked after it, on both sides.
+//! Connection pool for probes of the same target with the same settings. A login costs both sides more than
+//! the query that follows it.
 
 use crate::input::requests::CheckCall;
 use crate::net::connection::Connection;
@@ -16,23 +16,23 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Time for which a connection is left to further checks, and after which one that no check asked for is closed. By then it
-/// is seen that a target lets nobody in any more.
+/// Maximum age and idle time of a pooled connection. Limits how long it can go unnoticed that a target
+/// rejects new logins.
 const OLD: Duration = Duration::from_secs(60);
-/// Time between two looks for such connections.
+/// Interval between sweeps for expired connections.
 const SWEEP: Duration = Duration::from_secs(5);
-/// Connections that are kept for one plugin. What is left beyond them is closed.
+/// Maximum number of pooled connections per plugin. Further ones are closed.
 const MOST: usize = 4_096;
-/// Share of the files that this process may open.
+/// A pool may use the process's file descriptor limit divided by this.
 const SHARE: u64 = 8;
-/// Bytes of a farewell.
+/// Maximum size of the message sent before closing.
 pub(crate) const FAREWELL: usize = 256;
 
-/// A connection between two checks.
+/// An idle connection between two probes.
 pub(crate) struct Kept {
-    /// there until somebody takes it
+    /// `None` once taken.
     connection: Option<Connection>,
-    /// sent before it is closed
+    /// Sent before the connection is closed.
     farewell: Arc<[u8]>,
 }
 
@@ -42,7 +42,7 @@ impl Kept {
         Self { connection: Some(connection), farewell }
     }
 
-    /// The connection, for a check that does with it what it wants.
+    /// Takes the connection without sending the goodbye message.
     pub(crate) fn take(mut self) -> Option<Connection> {
         self.connection.take()
     }
@@ -65,7 +65,7 @@ impl Drop for Kept {
     }
 }
 
-/// A connection with what it was left to.
+/// A pooled connection with its target and settings.
 struct Left {
     target: Arc<Target>,
     settings: Arc<Settings>,
@@ -74,31 +74,30 @@ struct Left {
 }
 
 impl Left {
-    /// Whether nobody gets it any more.
+    /// Returns whether the connection can no longer be reused.
     fn is_over(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.at) >= OLD || !self.kept.is_quiet()
     }
 }
 
-/// The connections that were left to checks of one version of a plugin.
+/// Pooled connections of one plugin version.
 pub(crate) struct Pool {
-    /// by address
+    /// Entries by address.
     all: Mutex<HashMap<SocketAddr, Vec<Left>>>,
-    /// when it was last looked for connections that nobody gets any more
     swept: Mutex<Instant>,
     count: AtomicUsize,
     most: usize,
 }
 
 impl Pool {
-    /// An empty one.
+    /// Creates an empty pool.
     pub(crate) fn new() -> Self {
         let files = getrlimit(Resource::Nofile).current.map_or(u64::MAX, |files| files / SHARE);
         let most = usize::try_from(files).map_or(MOST, |files| files.min(MOST));
         Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), count: AtomicUsize::new(0), most }
     }
 
-    /// What was left to this check. Nobody else gets it.
+    /// Removes and returns the pooled connection for this probe.
     pub(crate) fn take(&self, call: &CheckCall) -> Option<Kept> {
         if self.count.load(Ordering::Relaxed) == 0 {
             return None;
@@ -112,7 +111,7 @@ impl Pool {
         (!left.is_over(Instant::now())).then_some(left.kept)
     }
 
-    /// Leaves one to the next check like this one, unless it has served for long enough.
+    /// Pools a connection for the next identical probe, unless it is too old.
     pub(crate) fn leave(&self, call: &CheckCall, kept: Kept) {
         let at = Instant::now();
         if kept.is_old(at) || self.count.load(Ordering::Relaxed) >= self.most {
@@ -124,8 +123,8 @@ impl Pool {
         self.sweep(at);
     }
 
-    /// Closes those that nobody gets any more, if it was a while since that was last done. Checks do it themselves: nobody
-    /// else knows of a version that is on trial.
+    /// Closes expired connections if a sweep is due. Probes trigger this themselves, because the host's
+    /// sweeper does not see candidate versions.
     pub(crate) fn sweep(&self, now: Instant) {
         let mut swept = self.swept.lock().unwrap_or_else(PoisonError::into_inner);
         if now.saturating_duration_since(*swept) < SWEEP {
@@ -141,7 +140,7 @@ impl Pool {
         self.count.fetch_sub(over.len(), Ordering::Relaxed);
     }
 
-    /// Empties it. Whoever drops the answer closes what was in it, which takes a while.
+    /// Empties the pool. Dropping the returned value closes the connections, which can be slow.
     #[must_use]
     pub(crate) fn clear(&self) -> impl Sized + use<> {
         let all = std::mem::take(&mut *self.all());
@@ -162,7 +161,7 @@ mod tests {
         net::{TcpListener, TcpStream},
     };
 
-    /// A check, a connection to its target, and the target's end of it.
+    /// Returns a check call, a connection to its target, and the server's end of that connection.
     async fn pair() -> (CheckCall, Kept, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let reach = listener.local_addr().unwrap();

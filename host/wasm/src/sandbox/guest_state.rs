@@ -1,4 +1,4 @@
-//! What a store holds: the guest's inert WASI, its memory bounds and the state of the running call.
+//! Store data: the guest's inert WASI context, its memory limiter and the state of the current call.
 
 use crate::clock_random::Noticed;
 use crate::input::requests::Question;
@@ -23,13 +23,13 @@ use tokio::time::Instant;
 use wasmtime::component::ResourceTable;
 use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
 
-/// Handles that one instance may hold.
+/// Maximum number of resource handles per instance.
 const MAX_HANDLES: usize = 64;
-/// Lines a guest may log in one call.
+/// Maximum number of log lines per call.
 const LOG_LINES: u8 = 16;
-/// Refusals that one instance tells the operator.
+/// Maximum number of distinct denials logged per instance.
 const TOLD: usize = 16;
-/// A wait at least this long is the outside's doing, so the epoch that it used up is not the guest's.
+/// After an I/O wait at least this long, the elapsed epoch is not charged to the guest.
 const REAL_WAIT: Duration = Duration::from_millis(1);
 
 /// The data of a store.
@@ -40,15 +40,15 @@ pub(crate) struct GuestState {
     pub(crate) memory: Memory,
     pub(crate) stderr: Stderr,
     pub(crate) call: CallState,
-    /// what the guest's own sockets may reach, when they are granted
+    /// Policy for WASI sockets, if granted.
     pub(crate) sockets: Option<SocketTarget>,
-    /// what it may reach beyond the target of a check
+    /// Hosts that it may reach besides a check's target.
     pub(crate) reaching: Reaching,
-    /// lines that the operator has been told
+    /// Denial hints already logged.
     told: BTreeSet<String>,
-    /// the settings that it knows
+    /// Identifies the settings that the guest last saw.
     pub(crate) stamp: Stamp,
-    /// whether it looked at the time or asked for chance
+    /// Whether the guest read a clock or a random source.
     noticed: Noticed,
 }
 
@@ -79,17 +79,17 @@ impl GuestState {
         }
     }
 
-    /// Sets the scene for a call.
+    /// Installs the state of a new call.
     pub(crate) fn begin(&mut self, call: CallState) {
         if let Some(sockets) = &self.sockets {
-            // nothing was refused to a call that begins
+            // A new call has no denials yet.
             let _ = sockets.reach(call.target(), call.connections);
         }
         self.stderr.clear();
         self.call = call;
     }
 
-    /// Takes the scene away again, and gives back what was noted in it.
+    /// Clears the call state and returns what the call produced.
     pub(crate) fn end(&mut self) -> Scene {
         let refused = self.sockets.as_ref().and_then(|sockets| sockets.reach(None, 0));
         if let Some((address, lacking)) = refused {
@@ -110,7 +110,7 @@ impl GuestState {
                 trace.push(HostCall { call: "refused", detail, took: Duration::ZERO });
             }
             let Refusal { section, file, line, .. } = refusal;
-            // once for each instance, of which each serves many calls; the caller says its own words itself
+            // Log once per instance, which serves many calls. The caller reports its own hints.
             if !section.is_empty() && self.told.len() < TOLD && self.told.insert(line.clone()) {
                 let plugin = &*self.plugin;
                 tracing::warn!(
@@ -118,19 +118,19 @@ impl GuestState {
                     file,
                     section,
                     line,
-                    "a plugin asked for what it is not allowed; the line would"
+                    "plugin access denied; add this line to allow it"
                 );
             }
         }
         let trace = trace.unwrap_or_default();
         let opening = std::mem::take(&mut call.opening);
-        // what time or chance made of the call is nothing that others can go by
+        // A call that depended on time or randomness is not cacheable.
         let learnt = if self.noticed.take() { None } else { opening.learnt() };
         let kept = call.kept.take();
         Scene { reach: std::mem::replace(&mut call.reach, Reach::Nothing), trace, refusal, learnt, kept }
     }
 
-    /// Notes the line that would have allowed a place beyond the target.
+    /// Records a denied host, with the line that would allow it.
     pub(crate) fn refuse_place(&mut self, lacking: Lacking, name: Option<&str>, address: SocketAddr) {
         let line = self.reaching.beyond.line(lacking, name, address.ip(), address.port());
         let refusal = match lacking {
@@ -147,7 +147,7 @@ impl WasiView for GuestState {
     }
 }
 
-/// Which settings an instance was asked with.
+/// Tracks the settings that an instance was last called with.
 #[derive(Default)]
 pub(crate) struct Stamp {
     settings: Option<Arc<Settings>>,
@@ -155,66 +155,66 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    /// Another one whenever these are others.
+    /// Returns a number that changes whenever the settings do.
     pub(crate) fn of(&mut self, settings: Arc<Settings>) -> u32 {
         if !self.settings.as_ref().is_some_and(|known| Arc::ptr_eq(known, &settings)) {
-            // kept, so that no others come to be in their place
+            // Hold the `Arc` so that its address cannot be reused.
             *self = Self { settings: Some(settings), number: self.number.wrapping_add(1) };
         }
         self.number
     }
 }
 
-/// What a call leaves.
+/// Data produced by a call.
 pub(crate) struct Scene {
     pub(crate) reach: Reach,
     pub(crate) trace: Vec<HostCall>,
-    /// the first thing that was asked for in vain
+    /// The first denied access.
     pub(crate) refusal: Option<Refusal>,
-    /// what it leaves for the calls after it
+    /// Update for the probe replay cache.
     pub(crate) learnt: Option<Learnt>,
-    /// a connection for the next check
+    /// Connection to pool for the next probe.
     pub(crate) kept: Option<Kept>,
 }
 
-/// The running call.
+/// State of the current call.
 pub(crate) struct CallState {
     pub(crate) reach: Reach,
     pub(crate) ends: Instant,
-    /// connections that it may still open
+    /// Remaining connection budget.
     pub(crate) connections: u32,
-    /// connections that it holds
+    /// Number of open connections.
     pub(crate) open: u32,
-    /// bytes that it may still send and receive
+    /// Remaining traffic budget, in bytes.
     pub(crate) traffic: u64,
     pub(crate) log_lines: u8,
-    /// CPU ticks that it may still use
+    /// Remaining CPU budget, in ticks.
     pub(crate) ticks: u32,
-    /// the outside is being waited for, right now
+    /// Whether the call is currently waiting for I/O.
     pub(crate) waiting: bool,
-    /// what is being waited for is not the target of a check
+    /// Whether the I/O is with an endpoint other than a check's target.
     pub(crate) elsewhere: bool,
-    /// the next tick was used up by a wait
+    /// Whether the next tick elapsed during a wait and is not charged.
     pub(crate) credit: bool,
-    /// filled when somebody wants to see it
+    /// Log of host calls, if requested.
     pub(crate) trace: Option<Vec<HostCall>>,
-    /// there when the call is recorded or replayed
+    /// Set if the call is recorded or replayed.
     pub(crate) tape: Option<Tape>,
-    /// the first thing that was not allowed
+    /// The first denied access.
     refusal: Option<Refusal>,
-    /// with their secrets, for TLS
+    /// Settings including secrets, for TLS.
     pub(crate) settings: Option<Arc<Settings>>,
-    /// secrets that the guest is not told
+    /// Secrets hidden from the guest.
     pub(crate) unsealed: Option<Box<Unsealed>>,
-    /// what a check is asked
+    /// Input of a health check.
     pub(crate) question: Option<Question>,
-    /// connections and bytes that a call may have
+    /// Initial connection and traffic budgets.
     allowed: (u32, u64),
-    /// how it begins, and whether what it says is good for others
+    /// State of the probe replay cache.
     pub(crate) opening: Opening,
-    /// the connection that was left to it, then the one that it leaves
+    /// The pooled connection offered to the call, and later the one that it returns.
     pub(crate) kept: Option<Kept>,
-    /// a name server told it only IPv4 addresses and would not say whether there are others
+    /// An AAAA query failed, so IPv6 addresses may be missing.
     pub(crate) lacks_ipv6: bool,
 }
 
@@ -275,10 +275,10 @@ impl CallState {
         }
     }
 
-    /// Who answers this host call: the host, unless a trace is replayed.
+    /// Starts a host call. Returns its recorded result if a trace is being replayed.
     ///
     /// # Errors
-    /// The call is not the one that the trace has here, or the recorded call ended in it.
+    /// Fails if the call differs from the trace, or the recorded call ended during it.
     pub(crate) fn turn<T: Word>(
         &self,
         call: &'static str,
@@ -290,14 +290,14 @@ impl CallState {
         }
     }
 
-    /// The host call that began as `pending` is answered.
+    /// Records the result of the host call started as `pending`.
     pub(crate) fn done<T: Word>(&self, pending: &Pending, began: Instant, answer: impl FnOnce() -> T) {
         if let Some(tape) = self.tape.as_ref().filter(|_| pending.is_recorded()) {
             tape.done(pending, &answer(), began.elapsed());
         }
     }
 
-    /// Counts a connection that is about to be opened; none when the call has had all that it may open.
+    /// Charges one connection. Returns `None` if the limit is reached.
     pub(crate) fn take_connection(&mut self) -> Option<()> {
         let left = self.connections.checked_sub(1);
         if left.is_none() {
@@ -308,7 +308,7 @@ impl CallState {
         Some(())
     }
 
-    /// Counts bytes that are about to be sent or received; none when they are more than the call may still have.
+    /// Charges bytes about to be sent or received. Returns `None` if they exceed the remaining budget.
     pub(crate) fn take_traffic(&mut self, bytes: u64) -> Option<()> {
         let left = self.traffic.checked_sub(bytes);
         if left.is_none() {
@@ -319,7 +319,7 @@ impl CallState {
         Some(())
     }
 
-    /// Something that was asked for by its name is not among `granted`; `grant` is the key of the manifest.
+    /// Records that a requested name is not in `granted`. `grant` is the manifest key.
     pub(crate) fn refuse_name(&mut self, grant: &str, granted: Vec<String>, asked: &str) {
         self.refuse(None, || {
             let all = granted.into_iter().chain([sanitize::one_line(asked, 64)]);
@@ -327,7 +327,8 @@ impl CallState {
         });
     }
 
-    /// A lookup asked for a place that only it names. What the caller has to say to that counts, if it has.
+    /// Records that a lookup requested a resource that only the plugin names, using the caller's hint if
+    /// there is one.
     pub(crate) fn refuse_withheld(&mut self) {
         let Reach::Lookup(folder, ..) = &self.reach else { return };
         if let Some(lacking) = &folder.lacking {
@@ -335,12 +336,12 @@ impl CallState {
         }
     }
 
-    /// Notes the line of the manifest that would have allowed what was asked; the first one of a call counts.
+    /// Records the manifest line that would allow a denied access. Only a call's first denial is kept.
     fn refuse(&mut self, limit: Option<Limit>, line: impl FnOnce() -> String) {
         self.refusal.get_or_insert_with(|| Refusal::of_manifest(limit, line()));
     }
 
-    /// The target of a health check.
+    /// Returns the target of a health check.
     pub(crate) fn target(&self) -> Option<SocketAddr> {
         match self.reach {
             Reach::Target(address, _) => Some(address),
@@ -348,15 +349,15 @@ impl CallState {
         }
     }
 
-    /// What its target is registered as: an address, or a name.
+    /// Returns the address or host name under which the target is registered.
     pub(crate) fn target_name(&self) -> Option<String> {
         self.question.as_ref().map(|question| question.target.address.clone())
     }
 
-    /// Waits for the outside: a call that ends in here ends because of the outside.
+    /// Awaits I/O. A timeout in here is attributed to the peer.
     pub(crate) async fn wait<F: Future>(&mut self, outside: F) -> F::Output {
         let mut outside = pin!(outside);
-        // most of it is there already: then nobody looks at the clock
+        // Most I/O is ready immediately; avoid reading the clock then.
         let mut began = None;
         let answer = poll_fn(|context| {
             let polled = outside.as_mut().poll(context);
@@ -372,14 +373,13 @@ impl CallState {
         answer
     }
 
-    /// Milliseconds until the call is ended.
+    /// Returns the time until the call's deadline.
     pub(crate) fn remaining(&self) -> Duration {
         self.ends.saturating_duration_since(Instant::now())
     }
 
-    /// Notes a host call, when somebody wants to see it.
+    /// Logs a host call if tracing was requested.
     pub(crate) fn note(&mut self, call: &'static str, began: Instant, detail: impl FnOnce() -> String) {
-        /// A record of more is of no use to anyone.
         const MOST: usize = 1000;
         if let Some(trace) = &mut self.trace
             && trace.len() < MOST
@@ -389,13 +389,13 @@ impl CallState {
     }
 }
 
-/// One call from a guest to the host, for people. Never holds settings or what was written.
+/// Human-readable record of a host call. Never contains settings or written data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostCall {
-    /// interface and function
+    /// Interface and function.
     pub call: &'static str,
-    /// what went in and came out, without contents that could be secret
+    /// Summary of input and output, without content that could be secret.
     pub detail: String,
-    /// how long the guest waited
+    /// Time that the guest waited.
     pub took: Duration,
 }

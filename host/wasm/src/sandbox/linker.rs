@@ -1,4 +1,4 @@
-//! What a manifest grants: the functions that are linked.
+//! Links the host functions that a manifest grants.
 
 use crate::bindings::since_v0_1_4::{candidates, dial, fetch, files, host, names, question, tls};
 use crate::policy::manifest::Manifest;
@@ -20,7 +20,7 @@ use wasmtime_wasi::{
 /// WASI interfaces that every guest may import.
 const INERT: [&str; 5] = ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/"];
 
-/// Whether `import` (such as `muster:plugin/dial@0.1.0`) is granted; otherwise what to do about it.
+/// Checks that `import` (such as `muster:plugin/dial@0.1.0`) is granted. The error says how to grant it.
 pub(crate) fn check(manifest: &Manifest, import: &str) -> Result<(), String> {
     use PluginKind::{HealthCheck, MemberLookup, PushFilter};
     let bare = import.split('@').next().unwrap_or(import);
@@ -47,14 +47,14 @@ pub(crate) fn check(manifest: &Manifest, import: &str) -> Result<(), String> {
             if grants.wasi_sockets {
                 return Ok(());
             }
-            Err("for TCP add to [grants] in the manifest: wasi-sockets = true; no grant gives UDP".to_owned())
+            Err("for TCP, add to [grants] in the manifest: wasi-sockets = true; UDP cannot be granted".to_owned())
         }
         (bare, _) if INERT.iter().any(|prefix| bare.starts_with(prefix)) => Ok(()),
-        (_, kind) => Err(format!("no grant gives this to a {}", kind.world())),
+        (_, kind) => Err(format!("it cannot be granted to a {}", kind.world())),
     }
 }
 
-/// Everything that the manifest grants, and nothing else.
+/// Builds a linker with exactly the interfaces that the manifest grants.
 pub(crate) fn linker(engine: &Engine, manifest: &Manifest) -> wasmtime::Result<Linker<GuestState>> {
     let mut linker = Linker::new(engine);
     inert_wasi(&mut linker)?;
@@ -151,14 +151,14 @@ mod tests {
         let hint = check(&check_only, "muster:plugin/dial@0.1.0").unwrap_err();
         assert!(hint.ends_with("dial = true"), "{hint}");
         let hint = check(&check_only, "wasi:sockets/tcp@0.2.6").unwrap_err();
-        assert!(hint.contains("wasi-sockets = true") && hint.ends_with("no grant gives UDP"), "{hint}");
+        assert!(hint.contains("wasi-sockets = true") && hint.ends_with("UDP cannot be granted"), "{hint}");
         let hint = check(&manifest(PluginKind::MemberLookup), "muster:plugin/files@0.1.0").unwrap_err();
         assert!(hint.contains("files = ["), "{hint}");
         let hint = check(&manifest(PluginKind::MemberLookup), "muster:plugin/names@0.1.1").unwrap_err();
         assert!(hint.contains("names = ["), "{hint}");
         assert!(check(&check_only, "muster:plugin/names@0.1.1").is_err());
         let hint = check(&manifest(PluginKind::PushFilter), "wasi:http/outgoing-handler@0.2.0").unwrap_err();
-        assert_eq!(hint, "no grant gives this to a push-filter");
+        assert_eq!(hint, "it cannot be granted to a push-filter");
         assert!(check(&manifest(PluginKind::PushFilter), "muster:plugin/dial@0.1.0").is_err());
     }
 }

@@ -1,13 +1,14 @@
-//! What a health check does before its target has said anything, and what it said of an answer before.
+//! Probe replay cache for pure health checks.
 //!
-//! Where a manifest promises that its checks are pure (`instances.pure`: the same question and the same answers of the target
-//! make the same check), the host learns from one check how those with its settings begin, and makes that beginning by
-//! itself from then on. An instance is taken when there is an answer to judge, so none is occupied by a target that is
-//! slow. What was judged before is not judged again: most targets say what they said the last time.
+//! If a manifest declares its checks pure (`instances.pure`: the same input and the same responses give the
+//! same result), the host records the prefix of one probe, its host calls up to the target's first response,
+//! and executes that prefix itself for later probes with the same settings. An instance is taken only once
+//! there is a response to evaluate, so slow targets occupy none. Verdicts are cached by response, since most
+//! targets respond identically every time.
 //!
-//! What a check depends on is seen by the host, since the guest has to ask for it: whoever looked at its target, at the time
-//! that is left, or said something more to the target, is asked again. A check that begins otherwise all the same is made
-//! again as if nothing were known, and nothing is expected of the plugin any more.
+//! The host sees all inputs of a probe because the guest must request them. A verdict is not cached if the
+//! guest read its target or the remaining time, or sent more to the target. A probe that still deviates from
+//! the prefix is retried without the cache, and the cache is disabled for the plugin.
 
 use crate::bindings::since_v0_1_4::dial::{self, DialError};
 use crate::bindings::since_v0_1_4::fetch::{self, Request, Response};
@@ -23,28 +24,28 @@ use std::{
     },
 };
 
-/// Openings that are known of a plugin at most. Past it all are forgotten and learnt again as needed.
+/// Maximum number of entries per plugin. When it is reached, the cache is cleared.
 const MOST: usize = 1_024;
-/// Bytes that an opening sends at most; what a check sends beyond them it sends by itself.
+/// Maximum number of bytes that a prefix sends. The guest sends the rest itself.
 const MOST_SENT: usize = 4 << 10;
-/// Answers of targets whose verdict is kept for an opening; the oldest goes first.
+/// Maximum number of verdicts per prefix. The oldest is evicted first.
 const MOST_JUDGED: usize = 8;
-/// Bytes of an answer whose verdict is kept, and of the verdict's texts.
+/// Maximum size of a response whose verdict is cached, and of the verdict's strings.
 const MOST_SAID: usize = 1 << 10;
 
-/// How an exchange ended, whether it was to be over TLS or not.
+/// Result of an HTTP request, with or without TLS.
 pub(crate) type Answer = Result<Response, fetch::SecureError>;
 
-/// What of an answer is kept.
+/// The parts of an HTTP response to return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// all of it, within bounds
+    /// The whole response, up to the size limit.
     All,
-    /// nothing else
+    /// Only the status code.
     Status,
 }
 
-/// A host call of an opening, with what the guest gave. It may hold a secret, so only tests can print it.
+/// A host call in a prefix, with its arguments. May contain a secret, so it implements `Debug` only in tests.
 #[cfg_attr(test, derive(Debug))]
 pub(crate) enum Move {
     /// `dial.connect`
@@ -55,13 +56,13 @@ pub(crate) enum Move {
     Read(u32),
     /// `dial.secure`
     Secure(Arc<Wishes>),
-    /// one of the functions of `fetch`, to the target; with wishes over TLS
+    /// A `fetch` function called on the target; over TLS if options are given.
     Fetch(Box<Request>, Wanted, Option<Arc<Wishes>>),
 }
 
-/// What the host got for a move.
+/// Result of a prefix call.
 pub(crate) enum Reply {
-    /// the connection waits beside the replies
+    /// The connection is stored separately from the replies.
     Connected(Result<(), DialError>),
     Written(Result<(), DialError>),
     Read(Result<Vec<u8>, DialError>),
@@ -69,7 +70,7 @@ pub(crate) enum Reply {
     Fetched(Box<Answer>),
 }
 
-/// What a target said to an opening, all of which went well.
+/// The target's response to a successful prefix.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[cfg_attr(test, derive(Debug))]
 pub(crate) struct Said {
@@ -78,44 +79,43 @@ pub(crate) struct Said {
     status: Option<u16>,
 }
 
-/// How checks begin.
+/// The initial host calls of a probe.
 #[derive(Default)]
 #[cfg_attr(test, derive(Debug))]
 pub(crate) struct Beginning {
-    /// on the connection that another check has left, which the guest asks for first
+    /// Whether the calls use a pooled connection, which the guest requests first.
     on_kept: bool,
     moves: Vec<Move>,
 }
 
-/// An opening, and what was said of the answers to it.
+/// A prefix and the verdicts cached for its responses.
 pub(crate) struct Known {
     beginning: Beginning,
     judged: Mutex<VecDeque<(Said, Judged)>>,
 }
 
-/// What a guest said of an answer.
 #[derive(Clone)]
 struct Judged {
     verdict: Verdict,
-    /// the farewell with which it left the connection to the next check
+    /// The goodbye message, if the guest pooled the connection.
     keeps: Option<Arc<[u8]>>,
 }
 
-/// What the running call has to do with openings.
+/// Replay cache state of the current call.
 #[derive(Default)]
 pub(crate) enum Opening {
-    /// nothing
+    /// The cache is not used.
     #[default]
     None,
-    /// it is being learnt
+    /// The prefix is being recorded.
     Heard(Heard),
-    /// the host is to make it
+    /// A cached prefix is waiting for the host to execute it.
     Known(Arc<Known>),
-    /// the host made it
+    /// The host has executed the prefix.
     Made(Made),
 }
 
-/// The moves of a guest, until the target said something.
+/// Records a guest's host calls up to the target's first response.
 #[derive(Default)]
 pub(crate) struct Heard {
     beginning: Beginning,
@@ -123,43 +123,43 @@ pub(crate) struct Heard {
     is_over: bool,
 }
 
-/// Moves that the host made, with the answers that the guest has yet to ask for.
+/// A prefix executed by the host, with the replies that the guest has yet to consume.
 pub(crate) struct Made {
     known: Arc<Known>,
-    /// moves that the guest has made as well
+    /// Number of calls that the guest has repeated.
     followed: usize,
     replies: VecDeque<Reply>,
-    /// until the guest asks for it
+    /// Held until the guest requests it.
     connection: Option<Connection>,
-    /// what the verdict depends on, as long as it depends on nothing else
+    /// Cache key of the verdict. `None` once the verdict depends on anything else.
     said: Option<Said>,
     keeps: Option<Arc<[u8]>>,
 }
 
-/// What a call leaves for those that come after it.
+/// Data that a finished call adds to the cache.
 pub(crate) enum Learnt {
-    /// how it began
+    /// A recorded prefix.
     Opening(Beginning),
-    /// what its verdict was made of, and the farewell if it left its connection to the next check
+    /// The response behind the call's verdict, and the goodbye message if it pooled its connection.
     Answer(Arc<Known>, Said, Option<Arc<[u8]>>),
 }
 
-/// The guest made another move than the host made for it.
+/// The guest made a different host call than the cached prefix.
 #[derive(Debug, thiserror::Error)]
-#[error("the check began otherwise than the one before it")]
+#[error("the probe deviated from the cached prefix")]
 pub(crate) struct Otherwise;
 
 impl Opening {
-    /// The host made these moves, as far as there are replies.
+    /// Creates the state after the host has executed one prefix call per reply.
     pub(crate) fn made(known: Arc<Known>, replies: VecDeque<Reply>, connection: Option<Connection>) -> Self {
         let said = said(&known.beginning.moves, &replies);
         Self::Made(Made { known, followed: 0, replies, connection, said, keeps: None })
     }
 
-    /// The answer to the guest's next move, when the host has made it already.
+    /// Returns the reply to the guest's next call if the host has already executed it.
     ///
     /// # Errors
-    /// [`Otherwise`]: the host made another one.
+    /// Returns [`PrefixMismatch`] if the host executed a different call.
     pub(crate) fn reply(&mut self, is_it: impl FnOnce(&Move) -> bool) -> Result<Option<Reply>, Otherwise> {
         let Self::Made(made) = self else { return Ok(None) };
         let Some(reply) = made.replies.pop_front() else {
@@ -173,12 +173,12 @@ impl Opening {
         Ok(Some(reply))
     }
 
-    /// Whether the next move may belong to an opening that is being learnt.
+    /// Returns whether the next call may belong to a prefix being recorded.
     pub(crate) const fn listens(&self) -> bool {
         matches!(self, Self::Heard(heard) if !heard.is_over)
     }
 
-    /// The guest made a move by itself.
+    /// Records a host call made by the guest.
     pub(crate) fn hear(&mut self, made: impl FnOnce() -> Move, went_well: bool) {
         if let Self::Heard(heard) = self
             && !heard.is_over
@@ -187,29 +187,31 @@ impl Opening {
         }
     }
 
-    /// What the guest does from now on is no part of its opening.
+    /// Excludes all further calls from the prefix.
     pub(crate) fn end(&mut self) {
         if let Self::Heard(heard) = self {
             heard.is_over = true;
         }
     }
 
-    /// The verdict is made of more than what the target said, or the check left something beside it.
+    /// Marks the verdict as depending on more than the target's response, or the probe as having side
+    /// effects.
     pub(crate) fn is_not_for_others(&mut self) {
         if let Self::Made(made) = self {
             made.said = None;
         }
     }
 
-    /// The connection that the host opened for the guest.
+    /// Takes the connection that the host opened for the guest.
     pub(crate) fn connection(&mut self) -> Option<Connection> {
         if let Self::Made(made) = self { made.connection.take() } else { None }
     }
 
-    /// The guest asks for the connection that was left to it, which is `kept` unless the host has begun with it.
+    /// Returns the pooled connection to the guest: `pooled`, unless the host has already used it for the
+    /// prefix.
     ///
     /// # Errors
-    /// [`Otherwise`]: the host has not, and should have.
+    /// Returns [`PrefixMismatch`] if the host should have used it and did not.
     pub(crate) fn kept(&mut self, kept: &mut Option<Kept>) -> Result<Option<Connection>, Otherwise> {
         if let Self::Made(made) = self
             && made.known.beginning.on_kept
@@ -229,14 +231,14 @@ impl Opening {
         Ok(Some(connection))
     }
 
-    /// The guest leaves its connection to the next check.
+    /// Records that the guest pooled its connection.
     pub(crate) fn keeps(&mut self, farewell: &Arc<[u8]>) {
         if let Self::Made(made) = self {
             made.keeps = Some(Arc::clone(farewell));
         }
     }
 
-    /// The verdict of a check that got the same answer, and what it left to the next one.
+    /// Returns the verdict cached for this response, and the connection to pool if that probe pooled its own.
     pub(crate) fn judged(&mut self) -> Option<(Verdict, Option<Kept>)> {
         let Self::Made(Made { known, said: Some(said), connection, .. }) = self else { return None };
         let judged = known.judged();
@@ -245,7 +247,7 @@ impl Opening {
         Some((verdict.clone(), kept))
     }
 
-    /// What the call leaves for others.
+    /// Returns the data to add to the cache.
     pub(crate) fn learnt(self) -> Option<Learnt> {
         match self {
             Self::Heard(heard) if !heard.beginning.moves.is_empty() => Some(Learnt::Opening(heard.beginning)),
@@ -269,10 +271,10 @@ impl Heard {
             }
             Move::Read(_) | Move::Secure(_) => is_connected,
         };
-        // after these the target has said something, and a further connection is no beginning
+        // The prefix ends with the first response, and never includes a second connection.
         self.is_over = !belongs || matches!(made, Move::Read(_) | Move::Fetch(..));
         if !went_well {
-            // of a target that is away nothing can be learnt
+            // Record nothing from an unavailable target.
             moves.clear();
             self.is_over = true;
         } else if belongs {
@@ -293,8 +295,8 @@ impl Reply {
     }
 }
 
-/// What the target said, if it can be said again: not what failed or is long, and of HTTP the status alone, since whole
-/// answers have headers that are never the same for long.
+/// Returns the target's response if it is cacheable. Failures and long responses are not. For HTTP only the
+/// status is, because headers keep changing.
 fn said(moves: &[Move], replies: &VecDeque<Reply>) -> Option<Said> {
     let mut said = Said::default();
     for (one, reply) in moves.iter().zip(replies) {
@@ -311,7 +313,6 @@ fn said(moves: &[Move], replies: &VecDeque<Reply>) -> Option<Said> {
     Some(said)
 }
 
-/// Whether two requests are one and the same.
 pub(crate) fn is_same(one: &Request, other: &Request) -> bool {
     let Request { method, path, headers, body, timeout_ms } = one;
     (method, path, headers, body, timeout_ms)
@@ -319,7 +320,7 @@ pub(crate) fn is_same(one: &Request, other: &Request) -> bool {
 }
 
 impl Known {
-    /// Whether it is on the connection that another check has left, and its moves.
+    /// Returns whether the prefix uses a pooled connection, and its calls.
     pub(crate) fn beginning(&self) -> (bool, &[Move]) {
         (self.beginning.on_kept, &self.beginning.moves)
     }
@@ -329,23 +330,23 @@ impl Known {
     }
 }
 
-/// What is known of the openings of one version of a plugin, by the settings on which they depend.
+/// Cached prefixes and verdicts of one plugin version, keyed by settings.
 pub(crate) struct Openings {
     known: Mutex<HashMap<Arc<Settings>, Both>>,
-    /// its checks are pure, as far as anybody knows
+    /// Whether the plugin is declared pure and has never deviated.
     is_pure: AtomicBool,
 }
 
-/// How checks begin without and with a connection that another one left.
+/// Entries for probes without and with a pooled connection.
 type Both = [Option<Arc<Known>>; 2];
 
 impl Openings {
-    /// Nothing is known yet.
+    /// Creates an empty cache.
     pub(crate) fn new(is_pure: bool) -> Self {
         Self { known: Mutex::default(), is_pure: is_pure.into() }
     }
 
-    /// What a call with these settings has to do with it.
+    /// Returns the initial replay state for a call with these settings.
     pub(crate) fn of(&self, settings: &Arc<Settings>, has_kept: bool) -> Opening {
         if !self.is_pure.load(Ordering::Relaxed) {
             return Opening::None;
@@ -356,7 +357,7 @@ impl Openings {
         }
     }
 
-    /// A call with these settings left this and ended with `verdict`.
+    /// Adds the data from a call that ended with `verdict`.
     pub(crate) fn learn(&self, settings: &Arc<Settings>, has_kept: bool, learnt: Learnt, verdict: &Verdict) {
         match learnt {
             Learnt::Opening(beginning) => {
@@ -370,7 +371,7 @@ impl Openings {
             }
             Learnt::Answer(known, said, keeps) => {
                 let mut judged = known.judged();
-                // others may have asked at the same time
+                // A concurrent probe may have added the same response.
                 if length(verdict) > MOST_SAID || judged.iter().any(|(known, _)| *known == said) {
                     return;
                 }
@@ -382,12 +383,12 @@ impl Openings {
         }
     }
 
-    /// Everything has to be learnt anew: the plugin is in quarantine and shall show that it works, or is not called any more.
+    /// Clears the cache, because the plugin is quarantined and must prove that it works, or is retired.
     pub(crate) fn forget(&self) {
         self.known().clear();
     }
 
-    /// A call began otherwise: nothing is expected any more. Whether that is new.
+    /// Disables the cache after a mismatch. Returns whether it was enabled.
     pub(crate) fn give_up(&self) -> bool {
         self.forget();
         self.is_pure.swap(false, Ordering::Relaxed)
@@ -398,7 +399,7 @@ impl Openings {
     }
 }
 
-/// Bytes of its texts.
+/// Returns the total length of the verdict's strings, in bytes.
 fn length(verdict: &Verdict) -> usize {
     let facts = verdict.facts.iter().map(|(key, value)| key.len() + value.len());
     verdict.code.len() + verdict.message.len() + facts.sum::<usize>()

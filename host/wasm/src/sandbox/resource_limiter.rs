@@ -1,13 +1,13 @@
-//! Bounds on what one instance holds.
+//! Resource limits of one instance.
 
 use wasmtime::ResourceLimiter;
 
-/// Elements that one table may have.
 const TABLE_ELEMENTS: usize = 20_000;
-/// Core instances, tables and memories of one component; a Python guest has about 30 instances.
+/// Maximum number each of core instances, tables and memories per component. A Python guest has about 30
+/// instances.
 const PARTS: usize = 64;
 
-/// Counts linear memory over all memories of an instance.
+/// Limits the total linear memory of an instance.
 pub(crate) struct Memory {
     cap: u64,
     used: u64,
@@ -18,12 +18,12 @@ impl Memory {
         Self { cap, used: 0 }
     }
 
-    /// Bytes in use.
+    /// Returns the bytes in use.
     pub(crate) const fn used(&self) -> u64 {
         self.used
     }
 
-    /// Whether so much was used that the instance is better thrown away.
+    /// Returns whether the instance uses so much memory that it should be discarded.
     pub(crate) fn is_swollen(&self) -> bool {
         self.used > self.cap / 2
     }

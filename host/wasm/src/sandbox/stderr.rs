@@ -1,4 +1,5 @@
-//! A guest's last words: the first kilobytes that a call writes to standard error or logs as an error, for the text of a trap.
+//! Captures the first kilobytes that a call writes to standard error or logs as an error, for the message of
+//! a trap.
 
 use std::{
     io,
@@ -12,13 +13,13 @@ use wasmtime_wasi::{
     p2::{OutputStream, Pollable, StreamResult},
 };
 
-/// Bytes of one call that are kept; the rest is dropped.
+/// Maximum number of bytes captured per call. The rest is dropped.
 const KEPT: usize = 4096;
-/// Bytes of its start and of its end that are shown when there is more: a panic begins with what went wrong, a traceback
-/// ends with it.
+/// Number of bytes shown from each end of long output: a panic starts with the cause, a traceback ends with
+/// it.
 const ENDS: usize = 200;
 
-/// Shared by the streams of one instance.
+/// Buffer shared by the streams of one instance.
 #[derive(Clone, Default)]
 pub(crate) struct Stderr(Arc<Mutex<Vec<u8>>>);
 
@@ -27,12 +28,12 @@ impl Stderr {
         self.lock().clear();
     }
 
-    /// All that is kept.
+    /// Returns all captured output.
     pub(crate) fn whole(&self) -> String {
         String::from_utf8_lossy(&self.lock()).into_owned()
     }
 
-    /// What was written, on one line; empty when nothing was.
+    /// Returns the output on one line, shortened if long.
     pub(crate) fn text(&self) -> String {
         let text = crate::sanitize::one_line(&self.whole(), KEPT);
         if text.len() <= 2 * ENDS {

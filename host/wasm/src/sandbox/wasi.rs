@@ -1,8 +1,8 @@
-//! The WASI that a guest sees.
+//! The WASI context of a guest.
 //!
-//! It is inert: no arguments, no environment, no folders, no standard input; standard error goes to the log.
-//! Sockets exist only when the manifest grants them, and then reach the target of the running check, and the addresses
-//! beyond it that manifest and operator allow.
+//! It is inert: no arguments, environment, directories or standard input; standard error goes to the log.
+//! Sockets exist only if the manifest grants them. They reach the current check's target and the addresses
+//! that both the manifest and the operator allow.
 
 use crate::clock_random::{MonotonicClock, Noticed, WallClock};
 use crate::net::egress::{Beyond, Lacking};
@@ -17,10 +17,10 @@ use std::{
 };
 use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, random::Deterministic, sockets::SocketAddrUse};
 
-/// Random bytes that a guest may ask for at once.
+/// Maximum number of random bytes per request.
 const MAX_RANDOM: u64 = 64 << 10;
 
-/// The WASI of one instance, and the handle on its sockets when they are granted.
+/// Builds the WASI context of one instance, and its socket policy if sockets are granted.
 pub(crate) fn wasi(
     manifest: &Manifest,
     beyond: &Arc<Beyond>,
@@ -31,10 +31,10 @@ pub(crate) fn wasi(
     let mut builder = WasiCtxBuilder::new();
     builder.stderr(stderr).max_random_size(MAX_RANDOM);
     if manifest.plugin.kind == PluginKind::PushFilter {
-        // the same question has the same answer: that is what makes it right to give an answer again
+        // Filters must be deterministic so that their selections can be cached.
         builder
             .wall_clock(WallClock(|| Duration::ZERO))
-            // Go's runtime does not start with a clock at zero
+            // Go's runtime does not start if the clock reads zero.
             .monotonic_clock(MonotonicClock(|| 1_000_000_000))
             .secure_random(Deterministic::new(SEED.to_vec()))
             .insecure_random(Deterministic::new(SEED.to_vec()))
@@ -58,14 +58,14 @@ pub(crate) fn wasi(
 /// Any fixed bytes would do.
 const SEED: [u8; 16] = *b"muster fixed rng";
 
-/// What the sockets of one instance may reach: the target of the running call, and what is granted beyond it.
+/// Restricts an instance's sockets to the current call's target and the granted hosts.
 #[derive(Clone, Default)]
 pub(crate) struct SocketTarget {
     beyond: Arc<Beyond>,
     now: Arc<Mutex<Sockets>>,
 }
 
-/// Whom the sockets of a call went to.
+/// Peers that a call's sockets have connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Dialled {
     #[default]
@@ -78,9 +78,9 @@ pub(crate) enum Dialled {
 struct Sockets {
     target: Option<SocketAddr>,
     dialled: Dialled,
-    /// connections that may still be opened
+    /// Remaining connection budget.
     left: u32,
-    /// the first address that was refused for want of a rule
+    /// The first address denied for lack of a rule.
     refused: Option<(SocketAddr, Lacking)>,
 }
 
@@ -89,7 +89,7 @@ impl SocketTarget {
         Self { beyond, now: Arc::default() }
     }
 
-    /// Begins or ends a call. Answers what was refused since the last time.
+    /// Resets the state at the start or end of a call. Returns the first denial since the last reset.
     pub(crate) fn reach(
         &self,
         target: Option<SocketAddr>,
@@ -99,7 +99,7 @@ impl SocketTarget {
         std::mem::replace(&mut *self.now(), new).refused
     }
 
-    /// Whom the call has reached so far.
+    /// Returns the peers that the call has connected to so far.
     pub(crate) fn dialled(&self) -> Dialled {
         self.now().dialled
     }
@@ -108,7 +108,7 @@ impl SocketTarget {
         self.now.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wasmtime asks about the implicit bind first (trap 2): the wildcard address with port 0 harms nobody.
+    /// Wasmtime checks the implicit bind first (pitfall 2). The wildcard address with port 0 is harmless.
     fn allows(&self, address: SocketAddr, reason: SocketAddrUse) -> bool {
         match reason {
             SocketAddrUse::TcpBind => address.ip().is_unspecified() && address.port() == 0,

@@ -1,16 +1,16 @@
-//! The worlds behind one trait, so that loading, pooling and limiting are written once.
+//! One trait for all worlds, so that loading, pooling and limits are implemented once.
 
 use crate::bindings::since_v0_1_4::{health_check, health_probe, member_lookup, push_filter, types};
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
 use wasmtime::{Store, component::InstancePre};
 
-/// One kind of plugin, as wasmtime sees it.
+/// A plugin kind, as seen by wasmtime.
 pub(crate) trait World: Sized + Send + Sync + 'static {
     const KIND: PluginKind;
-    /// linked and type-checked, ready to instantiate
+    /// Linked and type-checked, ready to instantiate.
     type Pre: Send + Sync + 'static;
-    /// the exports of one instance
+    /// The exports of one instance.
     type Exports: Send + Sync + 'static;
 
     fn prepare(pre: InstancePre<GuestState>) -> wasmtime::Result<Self::Pre>;
@@ -71,7 +71,7 @@ macro_rules! world {
     };
 }
 
-/// Looks at one instance. There are two worlds for it: in the older one all texts of the question come with the call.
+/// Health checks. They have two worlds; in the older one, all input is passed as arguments.
 pub(crate) enum CheckWorld {}
 
 pub(crate) enum CheckPre {
@@ -130,10 +130,10 @@ impl World for CheckWorld {
 }
 
 world! {
-    /// finds the servers
+    /// Member lookups.
     LookupWorld, MemberLookup, member_lookup::MemberLookup, MemberLookupPre
 }
 world! {
-    /// narrows a list
+    /// Push filters.
     FilterWorld, PushFilter, push_filter::PushFilter, PushFilterPre
 }

@@ -1,50 +1,51 @@
-//! Targets that are ill, made of nothing but answers of the host: nobody is dialled.
+//! Fault injection: simulates failing targets through host call results, without dialling.
 
 use super::Step;
 use super::json::{Bytes, Word};
 use serde_json::{Value, json};
 
-/// Ways in which a target is plainly dead, or talks nonsense.
+/// A way in which a target is clearly down or responds with garbage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Illness {
-    /// no connection is accepted
+    /// It refuses connections.
     Refuses,
-    /// there is no way to it
+    /// There is no route to it.
     Unreachable,
-    /// connections time out
+    /// Connections time out.
     TimesOut,
-    /// connections are accepted and closed
+    /// It accepts and then closes connections.
     Closes,
-    /// every answer is noise
+    /// Every response is random bytes.
     Noise,
 }
 
-/// Answers of each kind that a target has which was never well.
+/// Number of responses of each kind in a synthetic trace.
 const ANSWERS: usize = 32;
-/// Bytes of noise where nothing says how many there were.
+/// Length of a random response if there is no original to match.
 const NOISE: usize = 64;
 
 impl Illness {
-    /// All of them.
+    /// All faults.
     pub const ALL: [Self; 5] = [Self::Refuses, Self::Unreachable, Self::TimesOut, Self::Closes, Self::Noise];
 
-    /// What such a target does, after "a target that".
+    /// Returns a phrase that completes "a target that".
     pub const fn does(self) -> &'static str {
         match self {
             Self::Refuses => "refuses connections",
-            Self::Unreachable => "cannot be reached",
+            Self::Unreachable => "is unreachable",
             Self::TimesOut => "lets connections time out",
-            Self::Closes => "closes connections at once",
-            Self::Noise => "answers with noise",
+            Self::Closes => "closes connections immediately",
+            Self::Noise => "responds with random bytes",
         }
     }
 
-    /// Whether only a plugin that reads what a target says can know of it.
+    /// Returns whether a plugin must read from the target to detect this fault.
     pub const fn is_in_answers(self) -> bool {
         matches!(self, Self::Closes | Self::Noise)
     }
 
-    /// What a host call brings from such a target; none where it does not matter. `noise` fills a buffer.
+    /// Returns the result of a host call under this fault, or `None` if it is unaffected. `noise` fills a
+    /// buffer.
     fn answer(self, call: &str, well: Option<&Value>, noise: &mut dyn FnMut(&mut [u8])) -> Option<Value> {
         Some(match (self, call) {
             (Self::Refuses, "dial.connect" | "fetch.send") => json!({"error": "refused"}),
@@ -62,12 +63,12 @@ impl Illness {
         })
     }
 
-    /// Whether such a target does something otherwise than the one of these steps.
+    /// Returns whether this fault changes any of `steps`.
     pub fn touches(self, steps: &[Step]) -> bool {
         steps.iter().any(|step| self.answer(&step.call, None, &mut |_| ()).is_some())
     }
 
-    /// The same steps with a target that has fallen ill.
+    /// Injects this fault into `steps`.
     pub fn spoil(self, steps: &mut [Step], mut noise: impl FnMut(&mut [u8])) {
         for step in steps {
             if let Some(answer) = self.answer(&step.call, step.output.as_ref(), &mut noise) {
@@ -76,7 +77,7 @@ impl Illness {
         }
     }
 
-    /// The steps of a target that was never well.
+    /// Generates the steps of a target that has this fault from the start.
     pub(crate) fn born(self, mut noise: impl FnMut(&mut [u8])) -> Vec<Step> {
         let step = |call: &str, output| Step { call: call.to_owned(), input: Value::Null, output, us: 0 };
         let mut steps = Vec::new();

@@ -1,68 +1,68 @@
-//! The file: JSON lines. The first is the head, the last the end, between them one line for each host call.
+//! The trace file format, JSON Lines: a header, one line per host call, and an end line.
 
 use muster_core::plugin::PluginKind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Version of the format that this host writes and reads.
+/// Format version that this host reads and writes.
 pub const TRACE_VERSION: u32 = 1;
 
-/// Bytes of the largest trace that is read.
+/// Maximum size of a trace file.
 pub const MAX_TRACE: usize = 16 << 20;
 
-/// One call of a plugin.
+/// Recording of one plugin call.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Trace {
-    /// who was asked what
+    /// The plugin and its input.
     pub head: Head,
-    /// what the plugin asked of the host, in order
+    /// The host calls, in order.
     pub steps: Vec<Step>,
-    /// how it ended
+    /// The outcome.
     pub end: End,
 }
 
-/// The first line.
+/// The first line of a trace.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Head {
-    /// version of the format
+    /// Format version.
     pub muster_trace: u32,
-    /// written by hand and not recorded: it has no calls of WASI, and for who makes such calls the clocks stand still (at
-    /// one second) and random bytes are zero
+    /// Whether the trace was written by hand. It then has no WASI calls: clocks are frozen at one second and
+    /// random bytes are zero.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scripted: bool,
-    /// name of the plugin
+    /// Plugin name.
     pub plugin: String,
-    /// its own version
+    /// Plugin version.
     pub version: String,
-    /// digest of the component that was recorded
+    /// Digest of the recorded component.
     pub sha256: String,
-    /// wall time that the call had, in milliseconds
+    /// Wall-clock limit of the call, in milliseconds.
     pub deadline_ms: u32,
-    /// what `wasi:random/insecure-seed` answers, 32 hex digits
+    /// Value of `wasi:random/insecure-seed`, as 32 hex digits.
     pub seed: String,
-    /// settings that held a secret: neither their values nor anything that the plugin sent is in the trace
+    /// Settings that held a secret. Neither their values nor any data sent by the plugin are in the trace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld: Vec<String>,
-    /// the call
+    /// Input of the call.
     pub question: Question,
 }
 
-/// What was asked, by kind of plugin.
+/// Input of a recorded call, by plugin kind.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Question {
-    /// a health check's
+    /// Input of a health check.
     Check(CheckQuestion),
-    /// a member lookup's
+    /// Input of a member lookup.
     Find(FindQuestion),
-    /// a push filter's
+    /// Input of a push filter.
     Select(SelectQuestion),
 }
 
 impl Question {
-    /// The kind of plugin that can be asked this.
+    /// Returns the plugin kind that takes this input.
     pub const fn kind(&self) -> PluginKind {
         match self {
             Self::Check(_) => PluginKind::HealthCheck,
@@ -71,7 +71,7 @@ impl Question {
         }
     }
 
-    /// The settings of the call.
+    /// Returns the settings of the call.
     pub const fn settings(&self) -> &BTreeMap<String, String> {
         match self {
             Self::Check(CheckQuestion { settings, .. })
@@ -81,61 +81,61 @@ impl Question {
     }
 }
 
-/// `checker.check`
+/// Input of `checker.check`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckQuestion {
-    /// literal address or host name
+    /// IP address or host name.
     pub address: String,
-    /// port
+    /// Instance port.
     pub port: u16,
-    /// namespace id
+    /// Namespace ID.
     pub namespace: String,
-    /// group
+    /// Group name.
     pub group: String,
-    /// service
+    /// Service name.
     pub service: String,
-    /// cluster of the instance
+    /// Service cluster of the instance.
     pub cluster: String,
-    /// metadata of the instance
+    /// Instance metadata.
     #[serde(default)]
     pub metadata: Vec<(String, String)>,
-    /// settings, without defaults
+    /// Settings, without defaults.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
 }
 
-/// `lookup.find`
+/// Input of `lookup.find`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FindQuestion {
-    /// address of the node that asks
+    /// Address of the calling node.
     pub address: String,
-    /// its main port
+    /// Its main port.
     pub port: u16,
-    /// whether it was started to be alone
+    /// Whether it was started in standalone mode.
     pub standalone: bool,
-    /// what the last answer gave
+    /// Cookie from the previous result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cookie: Option<Value>,
-    /// settings, without defaults
+    /// Settings, without defaults.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
 }
 
-/// `filter.select`
+/// Input of `filter.select`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SelectQuestion {
-    /// namespace id
+    /// Namespace ID.
     pub namespace: String,
-    /// group
+    /// Group name.
     pub group: String,
-    /// service
+    /// Service name.
     pub service: String,
-    /// instances of the list
+    /// Number of instances in the list.
     pub count: u32,
-    /// settings, without defaults
+    /// Settings, without defaults.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
 }
@@ -144,31 +144,31 @@ pub struct SelectQuestion {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
-    /// interface and function, such as `dial.read`
+    /// Interface and function, such as `dial.read`.
     pub call: String,
-    /// what the plugin gave
+    /// The arguments.
     #[serde(rename = "in", default, skip_serializing_if = "Value::is_null")]
     pub input: Value,
-    /// `{"ok": …}` or `{"error": …}`; none when the call of the plugin ended while it waited
+    /// `{"ok": …}` or `{"error": …}`. `None` if the plugin call ended while waiting for it.
     #[serde(rename = "out", default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Value>,
-    /// microseconds that the host took
+    /// Duration in microseconds.
     pub us: u64,
 }
 
-/// The last line.
+/// The last line of a trace: the outcome of the call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum End {
-    /// the plugin answered
+    /// The plugin returned a result.
     Answer(Value),
-    /// the time was up while the plugin waited for the outside
+    /// The deadline expired while the plugin waited for I/O.
     TimedOut,
-    /// there is no answer
+    /// The call failed.
     Error {
-        /// a stable word such as `plugin.trap`
+        /// Stable code such as `plugin.trap`.
         code: String,
-        /// for people
+        /// Human-readable message.
         message: String,
     },
 }
@@ -179,36 +179,36 @@ struct LastLine {
     end: End,
 }
 
-/// A file that is no trace.
+/// Error parsing a trace.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
-    /// a line that cannot be read
+    /// A line is invalid.
     #[error("trace, line {line}: {text}")]
     Line {
-        /// counted from 1
+        /// Line number, starting at 1.
         line: usize,
-        /// what is wrong
+        /// Description of the problem.
         text: String,
     },
-    /// made by a newer or an unknown program
-    #[error("the trace has version {found}, this program reads {TRACE_VERSION}")]
+    /// The format version is unsupported.
+    #[error("the trace has version {found}; this program supports version {TRACE_VERSION}")]
     Version {
-        /// the version it has
+        /// Version of the trace.
         found: u32,
     },
-    /// no end line
-    #[error("the trace breaks off: its last line must hold \"end\"")]
+    /// The end line is missing.
+    #[error("the trace is truncated: its last line must contain \"end\"")]
     BrokenOff,
-    /// too large
-    #[error("the trace has {0} bytes, at most {MAX_TRACE} are read")]
+    /// The trace exceeds the size limit.
+    #[error("the trace is {0} bytes; the maximum is {MAX_TRACE}")]
     TooLarge(usize),
 }
 
 impl Trace {
-    /// Reads a trace.
+    /// Parses a trace.
     ///
     /// # Errors
-    /// [`TraceError`] names the line.
+    /// Returns a [`TraceError`] that names the line.
     pub fn parse(text: &str) -> Result<Self, TraceError> {
         if text.len() > MAX_TRACE {
             return Err(TraceError::TooLarge(text.len()));
@@ -234,11 +234,11 @@ impl Trace {
         Ok(Self { head, steps, end })
     }
 
-    /// The text that [`Self::parse`] reads.
+    /// Serializes the trace in the format that [`Self::parse`] reads.
     pub fn to_text(&self) -> String {
         let mut text = String::new();
         let mut line = |value: Result<String, serde_json::Error>| {
-            // maps with text keys and finite numbers only: nothing that JSON lacks
+            // Cannot fail: there are only string keys and finite numbers.
             text.push_str(&value.unwrap_or_default());
             text.push('\n');
         };
@@ -249,14 +249,14 @@ impl Trace {
     }
 }
 
-/// Before anything else: a newer head may have keys that this program does not know.
+/// Checks the version first, because a newer header may have unknown keys.
 fn check_version(head: &str) -> Result<(), TraceError> {
     let wrong = |text: &str| TraceError::Line { line: 1, text: text.to_owned() };
     let head: Value = serde_json::from_str(head).map_err(|error| wrong(&error.to_string()))?;
     let version = head
         .get("muster-trace")
         .and_then(Value::as_u64)
-        .ok_or_else(|| wrong("no trace: it lacks \"muster-trace\""))?;
+        .ok_or_else(|| wrong("not a trace: \"muster-trace\" is missing"))?;
     match u32::try_from(version).unwrap_or(u32::MAX) {
         TRACE_VERSION => Ok(()),
         found => Err(TraceError::Version { found }),
@@ -321,11 +321,11 @@ mod tests {
     fn what_is_no_trace_is_refused_with_the_line() {
         let text = trace().to_text();
         let refused = |text: &str| Trace::parse(text).unwrap_err().to_string();
-        assert!(refused("").contains("breaks off"));
+        assert!(refused("").contains("is truncated"));
         assert!(refused("{}\n{}").contains("muster-trace"));
         assert!(refused(&text.replacen(":1,", ":2,", 1)).contains("version 2"), "{text}");
         let cut: Vec<_> = text.lines().take(3).collect();
-        assert!(refused(&cut.join("\n")).contains("breaks off"));
+        assert!(refused(&cut.join("\n")).contains("is truncated"));
         assert!(refused(&text.replace("dial.read\"", "dial.read\",\"x\":1,\"y\":\"")).contains("line 3"));
     }
 }

@@ -1,4 +1,4 @@
-//! What passes between host and guest, as JSON.
+//! JSON encoding of the values exchanged between host and guest.
 
 use crate::bindings::since_v0_1_4::{
     candidates::{Column, Instance},
@@ -11,7 +11,7 @@ use crate::bindings::since_v0_1_4::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-/// Something that can be written into a trace and read from it.
+/// A value that can be written to and read from a trace.
 pub(crate) trait Word: Sized {
     fn write(&self) -> Value;
     fn read(value: &Value) -> Option<Self>;
@@ -35,7 +35,7 @@ impl<T: Word, E: Word> Word for Result<T, E> {
     }
 }
 
-/// Nothing goes wrong with this call.
+/// Error type of infallible calls.
 #[derive(Debug)]
 pub(crate) enum Never {}
 
@@ -59,11 +59,11 @@ impl Word for () {
     }
 }
 
-macro_rules! plain_words {
+macro_rules! impl_serde_value {
     ($($type:ty),+) => {
         $(impl Word for $type {
             fn write(&self) -> Value {
-                // numbers, texts and lists of them: nothing that JSON lacks
+                // Cannot fail for numbers, strings and lists of them.
                 serde_json::to_value(self).unwrap_or_default()
             }
 
@@ -74,9 +74,9 @@ macro_rules! plain_words {
     };
 }
 
-plain_words!(u32, u64, String, Option<String>, Vec<String>, Vec<u16>, Vec<u32>, Vec<f64>);
+impl_serde_value!(u32, u64, String, Option<String>, Vec<String>, Vec<u16>, Vec<u32>, Vec<f64>);
 
-/// Bytes: as text when they are readable text, else as base64.
+/// Bytes, encoded as text if printable and as base64 otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 
@@ -97,7 +97,7 @@ impl Word for Bytes {
     }
 }
 
-macro_rules! error_words {
+macro_rules! impl_error_value {
     ($type:ident: $($word:literal = $variant:ident),+; $($named:literal = $with:ident),*) => {
         impl Word for $type {
             fn write(&self) -> Value {
@@ -121,17 +121,17 @@ macro_rules! error_words {
     };
 }
 
-error_words! {
+impl_error_value! {
     DialError: "refused" = Refused, "timed-out" = TimedOut, "unreachable" = Unreachable, "closed" = Closed,
         "denied" = Denied; "tls" = Tls, "other" = Other
 }
-error_words! {
+impl_error_value! {
     FetchError: "refused" = Refused, "timed-out" = TimedOut, "unreachable" = Unreachable, "denied" = Denied;
         "bad-response" = BadResponse, "tls" = Tls, "other" = Other
 }
-macro_rules! secure_words {
+macro_rules! impl_secure_error_value {
     ($type:path) => {
-        /// As its error is; or `{"settings": {"key": …, "message": …}}`.
+        /// Encoded as the inner error, or as `{"settings": {"key": …, "message": …}}`.
         impl Word for $type {
             fn write(&self) -> Value {
                 match self {
@@ -151,13 +151,13 @@ macro_rules! secure_words {
     };
 }
 
-secure_words!(dial::SecureError);
-secure_words!(fetch::SecureError);
+impl_secure_error_value!(dial::SecureError);
+impl_secure_error_value!(fetch::SecureError);
 
-error_words! {
+impl_error_value! {
     FileError: "missing" = Missing, "denied" = Denied, "too-large" = TooLarge, "unreadable" = Unreadable;
 }
-error_words! {
+impl_error_value! {
     NameError: "missing" = Missing, "denied" = Denied, "timed-out" = TimedOut, "too-many" = TooMany, "bad-name" = BadName;
         "other" = Other
 }

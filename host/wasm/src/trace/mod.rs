@@ -1,8 +1,8 @@
-//! One call of a plugin, written down: the question, every answer the host gave, how it ended.
+//! Recording and replay of a plugin call: its input, the result of every host call, and its outcome.
 //!
-//! Whatever a guest learns comes from the host: connections, HTTP, files, lists, the clocks, random bytes, the time
-//! that is left. So a call that is given the same answers again does the same again, byte for byte; when it does not,
-//! the replay names the step. `host/wasm/README.md` documents the format.
+//! All of a guest's input comes from the host: connections, HTTP, files, lists, clocks, random bytes and the
+//! remaining time. Given the same results, a call therefore behaves identically; otherwise the replay names
+//! the diverging step. `host/wasm/README.md` documents the format.
 
 mod fault_injection;
 mod format;

@@ -1,4 +1,4 @@
-//! What stands between a guest and the host while a call is recorded or replayed.
+//! Intercepts a guest's host calls while a call is recorded or replayed.
 
 use super::format::Step;
 use super::json::{Bytes, Word};
@@ -11,59 +11,59 @@ use std::{
     time::Duration,
 };
 
-/// Host calls of one trace.
+/// Maximum number of host calls per trace.
 const MAX_STEPS: usize = 20_000;
 
-/// Where a clock stands that no tape has, in nanoseconds; Go takes 0 for a broken clock.
+/// Value of a clock that is not in the trace. Non-zero because Go treats 0 as a broken clock.
 const STILL: u64 = 1_000_000_000;
-/// How far a clock is ahead each time that it is looked at, where a tape improvises, in nanoseconds.
+/// Amount by which a synthetic clock advances on each read in lenient mode.
 const AHEAD: u64 = 500_000_000;
-/// Random bytes that are made up at a time.
+/// Maximum number of random bytes synthesized at once.
 const MOST_CHANCE: usize = 64 << 10;
 
-/// Shared by the imports, the clocks and whoever started the call.
+/// Records or replays host calls. Shared by the imports, the clocks and the caller.
 #[derive(Clone)]
 pub(crate) struct Tape(Arc<Mutex<Reel>>);
 
 struct Reel {
     mode: Mode,
     steps: Vec<Step>,
-    /// replay: the step that comes next
+    /// Index of the next step to replay.
     at: usize,
-    /// numbers of connections by their handle
+    /// Connection numbers by resource handle.
     connections: BTreeMap<u32, u32>,
     opened: u32,
     secrets: Secrets,
     seed: u128,
     diverged: Option<Divergence>,
-    /// a secret was written to the log or to standard error
+    /// Whether a secret was written to the log or standard error.
     logged_secret: bool,
-    /// the guest asked what the target says
+    /// Whether the guest read a response from the target.
     listened: bool,
-    /// how often a clock or a source of chance was asked, of which the tape has no answer
+    /// Number of clock or random reads that the trace had no result for.
     made_up: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
-    /// the host answers
+    /// The host executes the calls.
     Record,
-    /// the tape answers, and what is asked must be what was asked
+    /// Results come from the trace, and the calls must match it.
     Replay,
-    /// the same, but for the clocks and the random bytes of WASI, of which the tape has none
+    /// Like `Replay`, but the trace has no WASI clock or random calls.
     Script,
-    /// the tape answers as well as it can, whatever is asked
+    /// Results come from the trace where possible, whatever is called.
     Improvise,
 }
 
-/// The first thing that a replay did otherwise.
+/// The first difference between a replay and its trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// counted from 1; the step after the last is the end
+    /// Step number, starting at 1. The number after the last step denotes the end.
     pub step: usize,
-    /// what the trace has there
+    /// The step in the trace.
     pub expected: String,
-    /// what the plugin did
+    /// The plugin's actual step.
     pub found: String,
 }
 
@@ -77,15 +77,15 @@ impl std::fmt::Display for Divergence {
     }
 }
 
-/// Who answers a host call.
+/// Source of a host call's result.
 pub(crate) enum Turn<T> {
-    /// the host; the answer is told to [`Tape::done`]
+    /// The host must execute the call and pass the result to [`TraceTape::end_step`].
     Live(Pending),
-    /// the tape
+    /// The result from the trace.
     Played(T),
 }
 
-/// A host call that has begun; none when nobody records.
+/// A host call in progress. Holds `None` if it is not recorded.
 pub(crate) struct Pending(Option<usize>);
 
 impl Pending {
@@ -98,12 +98,12 @@ impl Pending {
     }
 }
 
-/// The recorded call ended in this host call, so the replayed one does.
+/// The recorded call ended during this host call, so the replay ends too.
 #[derive(Debug, thiserror::Error)]
-#[error("the recorded call ended while it waited here")]
+#[error("the recorded call ended while waiting here")]
 pub(crate) struct HeldUp;
 
-/// The replayed call left the script; [`Tape::diverged`] says where.
+/// The replay diverged from the trace; [`TraceTape::finish`] reports where.
 #[derive(Debug, thiserror::Error)]
 #[error("the call differs from its trace")]
 struct OffScript;
@@ -141,10 +141,10 @@ impl Tape {
         })))
     }
 
-    /// A host call begins.
+    /// Starts a host call.
     ///
     /// # Errors
-    /// [`HeldUp`], or the call is not the one that the trace has here.
+    /// Fails with [`RecordedTimeout`], or if the call differs from the trace.
     pub(crate) fn turn<T: Word>(
         &self,
         call: &'static str,
@@ -161,11 +161,11 @@ impl Tape {
         };
         match T::read(&played) {
             Some(answer) => Ok(Turn::Played(answer)),
-            None => Err(reel.off(call.to_owned(), Some(format!("an answer that cannot be one: {played}")))),
+            None => Err(reel.off(call.to_owned(), Some(format!("an invalid result: {played}")))),
         }
     }
 
-    /// The host call that began as `pending` is answered.
+    /// Records the result of the host call started as `pending`.
     pub(crate) fn done<T: Word>(&self, pending: &Pending, answer: &T, took: Duration) {
         let Some(at) = pending.0 else { return };
         let mut reel = self.lock();
@@ -176,57 +176,57 @@ impl Tape {
         }
     }
 
-    /// A number for the next connection.
     pub(crate) fn open(&self) -> u32 {
         let mut reel = self.lock();
         reel.opened += 1;
         reel.opened - 1
     }
 
-    /// The connection with this number got this handle.
+    /// Associates a resource handle with a connection number.
     pub(crate) fn bind(&self, handle: u32, number: u32) {
         self.lock().connections.insert(handle, number);
     }
 
-    /// What `wasi:random/insecure-seed` answers.
+    /// Returns the value of `wasi:random/insecure-seed`.
     pub(crate) fn seed(&self) -> u128 {
         self.lock().seed
     }
 
-    /// Whether the guest asked what the target says.
+    /// Returns whether the guest read a response from the target.
     pub(crate) fn has_listened(&self) -> bool {
         self.lock().listened
     }
 
-    /// The steps, and the first that a replay did otherwise. `count_rest`: steps that were never come to count too.
+    /// Returns the steps and the first divergence. With `check_unused`, steps that were never reached count
+    /// as a divergence.
     pub(crate) fn finish(&self, count_rest: bool) -> (Vec<Step>, Option<Divergence>) {
         let mut reel = self.lock();
         let exact = matches!(reel.mode, Mode::Replay | Mode::Script);
         if count_rest && exact && reel.diverged.is_none() && reel.at < reel.steps.len() {
             let found = "end".to_owned();
-            // the error is for a guest that still runs
+            // The error is only useful to a running guest.
             let _ = reel.off(found, None);
         }
         (reel.steps.clone(), reel.diverged.clone())
     }
 
-    /// `text` without secrets.
+    /// Returns `text` with secrets redacted.
     pub(crate) fn strike_text(&self, text: &str) -> String {
         self.lock().secrets.strike_text(text)
     }
 
-    /// The guest wrote this to the log or to standard error.
+    /// Checks the guest's log or standard error output for secrets.
     pub(crate) fn logged(&self, text: &str) {
         let mut reel = self.lock();
         reel.logged_secret |= reel.secrets.is_in(text);
     }
 
-    /// Whether a secret was written to the log or to standard error.
+    /// Returns whether a secret was written to the log or standard error.
     pub(crate) fn logged_secret(&self) -> bool {
         self.lock().logged_secret
     }
 
-    /// Whether a secret can be read in `text`.
+    /// Returns whether `text` contains a secret.
     pub(crate) fn shows_secret(&self, text: &str) -> bool {
         self.lock().secrets.is_in(text)
     }
@@ -236,24 +236,24 @@ impl Tape {
     }
 }
 
-/// For the input of a step.
+/// Encodes the input of a step.
 pub(crate) struct Sent<'a> {
     secrets: &'a Secrets,
     connections: &'a BTreeMap<u32, u32>,
 }
 
 impl Sent<'_> {
-    /// Bytes from the guest; withheld when it knows a secret.
+    /// Encodes bytes from the guest, or withholds them if it has a secret.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Value {
         self.secrets.sent(Bytes(bytes.to_vec()).write())
     }
 
-    /// The same for anything else.
+    /// Encodes any other value, or withholds it if the guest has a secret.
     pub(crate) fn value(&self, value: impl Into<Value>) -> Value {
         self.secrets.sent(value.into())
     }
 
-    /// The number of a connection.
+    /// Returns the number of a connection.
     pub(crate) fn connection(&self, handle: u32) -> Value {
         self.connections.get(&handle).copied().into()
     }
@@ -281,7 +281,7 @@ impl Reel {
         Ok(output.ok_or(HeldUp)?)
     }
 
-    /// The next answer to a call of this name; when there is none, what a host says that has had enough.
+    /// Returns the next result of a call with this name, or a default that ends the exchange.
     fn anything_like(&mut self, call: &str, input: &Value) -> Option<Value> {
         let rest = self.steps.get(self.at..).unwrap_or_default();
         if let Some(ahead) = rest.iter().position(|step| step.call == call) {
@@ -301,7 +301,7 @@ impl Reel {
         }
     }
 
-    /// A clock that runs ahead, and bytes that differ from call to call: who goes by the time or by chance shows it.
+    /// Synthesizes an advancing clock and varying random bytes, to expose guests that depend on them.
     fn made_up(&mut self, call: &str, input: &Value) -> Option<Value> {
         self.made_up += 1;
         match call {
@@ -328,18 +328,19 @@ impl Reel {
     }
 }
 
-/// What there is in place of an answer of WASI: clocks stand still, and who asks for random bytes has zeros ready.
+/// Returns the result of a WASI call in a scripted trace. Clocks are frozen; for random bytes the caller
+/// falls back to zeros.
 fn stand_in(call: &str) -> Option<Value> {
     matches!(call, "wasi.wall-clock" | "wasi.monotonic-clock").then(|| json!({"ok": STILL}))
 }
 
-/// A step on one line, cut where it gets long.
+/// Formats a step on one line, truncating it if long.
 fn shown(call: &str, input: &Value) -> String {
     let text = if input.is_null() { call.to_owned() } else { format!("{call} {input}") };
     crate::sanitize::one_line(&text, 200)
 }
 
-/// An answer without the secrets that it shows.
+/// Redacts secrets from a result.
 fn strike(secrets: &Secrets, value: Value) -> Value {
     match value {
         Value::String(text) => secrets.strike_text(&text).into(),

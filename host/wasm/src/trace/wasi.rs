@@ -1,4 +1,4 @@
-//! The clocks and the random bytes of WASI, through the tape.
+//! Routes WASI clocks and random bytes through the tape.
 
 use super::json::{Bytes, Never, Word};
 use super::record_replay::{Tape, Turn};
@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wasmtime_wasi::WasiCtxBuilder;
 
-/// Asks the tape, else the host. A call that is off its script gets `lost`: it cannot be ended from in here, but the
-/// next call of any other function ends it.
+/// Returns the replayed result, or calls the host. A diverged call gets `fallback`: it cannot be aborted from
+/// here, but its next other host call aborts it.
 fn through<T: Word>(tape: &Tape, call: &'static str, input: Value, live: impl FnOnce() -> T, lost: T) -> T {
     let began = Instant::now();
     match tape.turn::<Result<T, Never>>(call, |_| input) {
@@ -27,7 +27,7 @@ fn through<T: Word>(tape: &Tape, call: &'static str, input: Value, live: impl Fn
     }
 }
 
-/// Sources that are asked through the tape.
+/// Installs clocks and random sources that go through the tape.
 pub(crate) fn taped(builder: &mut WasiCtxBuilder, tape: &Tape) {
     let began = Instant::now();
     let (wall, monotonic) = (tape.clone(), tape.clone());
@@ -45,7 +45,7 @@ pub(crate) fn taped(builder: &mut WasiCtxBuilder, tape: &Tape) {
         .insecure_random_seed(tape.seed());
 }
 
-/// One of the two sources of random bytes.
+/// Returns one of the two random sources.
 fn bytes(tape: &Tape, call: &'static str) -> impl FnMut(&mut [u8]) + Send + 'static {
     let tape = tape.clone();
     move |bytes| {
@@ -56,7 +56,7 @@ fn bytes(tape: &Tape, call: &'static str) -> impl FnMut(&mut [u8]) + Send + 'sta
             Bytes(fresh)
         };
         let got = through(&tape, call, json!({"length": length}), live, Bytes(vec![0; length]));
-        // a trace that was edited may hold fewer
+        // An edited trace may contain fewer bytes.
         bytes.fill(0);
         let most = length.min(got.0.len());
         bytes[..most].copy_from_slice(&got.0[..most]);

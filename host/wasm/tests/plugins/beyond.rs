@@ -1,4 +1,4 @@
-//! What is beyond the target: places that manifest and operator both allow, and secrets that a guest uses unseen.
+//! Egress to hosts that both the manifest and the operator allow, and sealed secrets.
 
 use crate::support::*;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -25,7 +25,7 @@ fn rules(texts: &[&str]) -> Vec<HostRule> {
     texts.iter().map(|text| text.parse().unwrap()).collect()
 }
 
-/// A stage whose operator grants `hosts` to the guest.
+/// Returns a fixture whose operator grants `hosts` to the guest.
 async fn granting(hosts: &[&str], name_server: Option<SocketAddr>) -> Stage {
     let hosts = [("guest".to_owned(), rules(hosts))].into();
     Stage::with(HostOptions { hosts, name_server, ..options() }).await
@@ -54,7 +54,7 @@ async fn beyond(stage: &Stage, check: &HealthCheck, url: &str) -> CheckRun {
     check.check(question(stage, &[("what", "beyond url"), ("url", url)])).await
 }
 
-/// The line that would have allowed what was refused.
+/// Returns the line that would have allowed the denied access.
 fn refused(run: &CheckRun) -> String {
     let found = run.trace.iter().find(|call| call.call == "refused");
     found.unwrap_or_else(|| panic!("nothing was refused: {run:?}")).detail.clone()
@@ -99,7 +99,7 @@ pub async fn both_sides() {
     let stage = granting(&[&exact], None).await;
     let check = stage.check_with("reaches_beyond", asking(&[&exact])).await;
     let mapped = format!("http://[::ffff:127.0.0.1]:{port}/");
-    assert_eq!(said(beyond(&stage, &check, &mapped).await.result), "200 hello", "the same place");
+    assert_eq!(said(beyond(&stage, &check, &mapped).await.result), "200 hello", "the same address");
     for url in ["http://127.0.0.1:0/", "ftp://127.0.0.1/", "http://user@127.0.0.1/", ""] {
         assert!(!said(beyond(&stage, &check, url).await.result).contains("hello"), "{url}");
     }
@@ -109,7 +109,7 @@ pub async fn both_sides() {
     stage.still_serves().await;
 }
 
-/// The same instance, before and after.
+/// Uses the same instance before and after each change.
 pub async fn changed_while_loaded() {
     let server = hello().await;
     let (url, exact) = (format!("http://{server}/"), server.to_string());
@@ -129,7 +129,7 @@ pub async fn changed_while_loaded() {
     stage.still_serves().await;
 }
 
-/// Answers questions for A records with one address after the other, and counts them.
+/// Starts a server that responds to A queries with successive addresses, and counts the queries.
 async fn name_server(addresses: Vec<Ipv4Addr>) -> (SocketAddr, Arc<AtomicUsize>) {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
@@ -148,7 +148,7 @@ async fn name_server(addresses: Vec<Ipv4Addr>) -> (SocketAddr, Arc<AtomicUsize>)
                 answer.extend([0xc0, 0x0c, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
                 answer.extend(addresses[nth.min(addresses.len() - 1)].octets());
             }
-            // the asker may have gone
+            // The client may be gone.
             let _ = socket.send_to(&answer, from).await;
         }
     });
@@ -160,7 +160,7 @@ pub async fn names() {
     let (exact, port) = (server.to_string(), server.port());
     let url = format!("http://auth.example:{port}/");
     let named = format!("Auth.Example.:{port}");
-    // a name that leads to the loopback leads nowhere
+    // A name that resolves to loopback is denied.
     let (dns, _) = name_server(vec![Ipv4Addr::LOCALHOST]).await;
     let stage = granting(&[&named], Some(dns)).await;
     let check = stage.check_with("reaches_beyond", asking(&[&named])).await;
@@ -170,7 +170,7 @@ pub async fn names() {
         format!("add to [grants] in the manifest: hosts = [\"127.0.0.1:{port}\", \"auth.example:{port}\"]")
     );
     assert!(said(run.result).contains("Denied"));
-    // unless the address is granted as well; and then what was judged is what is dialled
+    // It is allowed if the address is granted too, and the checked address is the one dialled.
     let (dns, asked) = name_server(vec![Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 2)]).await;
     let stage = granting(&[&exact], Some(dns)).await;
     let check = stage.check_with("reaches_beyond", asking(&[&exact])).await;
@@ -180,7 +180,7 @@ pub async fn names() {
     assert_eq!(
         refused(&run),
         format!("add to [grants] in the manifest: hosts = [\"127.0.0.1:{port}\", \"127.0.0.2:{port}\"]"),
-        "the name leads elsewhere now"
+        "the name now resolves to another address"
     );
     stage.still_serves().await;
 }
@@ -236,7 +236,7 @@ pub async fn gives_up(stage: &Stage) {
         let error = check.check(call()).await.result.unwrap_err();
         assert_eq!(
             error.to_string(),
-            "guest: FetchError::Denied: it asked for what it is not granted; add to [grants] in the manifest: \
+            "guest: FetchError::Denied: access is not granted; add to [grants] in the manifest: \
              hosts = [\"10.1.2.3:80\"]"
         );
         assert_eq!(error.code(), "plugin.refused");
@@ -244,14 +244,15 @@ pub async fn gives_up(stage: &Stage) {
     let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!(info.state, PluginState::Ready);
     assert_eq!(info.counters.faults.get("plugin.refused"), Some(&30));
-    // a replay asks the host nothing, so the end is what the guest made of it; the line is told beside it
+    // A replay does not consult the host, so the outcome is the guest's own fault and the hint is reported
+    // separately.
     let trial = record(stage, call()).await;
     assert!(trial.refused.as_ref().is_some_and(|line| line.contains("hosts = [")), "{:?}", trial.refused);
     assert!(matches!(&trial.trace.end, End::Error { code, .. } if code == "plugin.fault.internal"));
     assert_eq!(stage.host.replay("guest", &trial.trace).await.unwrap().diverged, None);
 }
 
-/// Answers with what it was asked, as it is and in other forms; `before` bytes come first.
+/// Starts a server that echoes the `x-auth` header, plain and encoded, after `before` bytes of padding.
 async fn echo(before: usize) -> SocketAddr {
     serve(move |mut stream| async move {
         let mut asked = vec![0; 4096];
@@ -262,13 +263,13 @@ async fn echo(before: usize) -> SocketAddr {
         let encoded = STANDARD.encode(&value);
         let page = format!("{}{value}, {encoded}", " ".repeat(before));
         let head = format!("HTTP/1.1 200 OK\r\nx-seen: {value}\r\ncontent-length: {}\r\n\r\n", page.len());
-        // the client may have had enough
+        // The client may have closed the connection.
         let _ = stream.write_all(format!("{head}{page}").as_bytes()).await;
     })
     .await
 }
 
-/// Whether a recognisable part of the secret is in `text`.
+/// Returns whether `text` contains a recognisable part of the secret.
 fn shows(text: &str) -> bool {
     let encoded = STANDARD.encode(SECRET);
     text.contains(&SECRET[..8]) || text.contains(&encoded[..12])
@@ -287,7 +288,7 @@ pub async fn sealed(stage: &Stage) {
     let run = check.check(call(server, "header Bearer ${secret.token}")).await;
     assert_eq!(said(run.result), "200 hello");
     assert_eq!(heard.lock().unwrap().as_str(), format!("Bearer {SECRET}"), "the target gets it");
-    // a target that repeats what it got, at once or where the body is cut
+    // A target that echoes the secret, at the start of the body or across the truncation point.
     for before in [0, (64 << 10) - 16] {
         let run = check.check(call(echo(before).await, "logs Bearer ${secret.token}")).await;
         let all = format!("{run:?}");
@@ -303,14 +304,14 @@ pub async fn sealed(stage: &Stage) {
     }
     let shown = format!("{:?}", stage.host.list());
     assert!(!shows(&shown), "{shown}");
-    // what the settings do not have cannot be sent, and that says nothing of the target
+    // An unset secret cannot be sent, which says nothing about the target.
     let without = question(stage, &[("what", "header ${secret.token}")]);
     assert!(said(check.check(without).await.result).contains("Denied"));
     let run = check.check(call(stage.silent, "header ${secret.other}")).await;
     assert_eq!(refused(&run), "add to [grants] in the manifest: sealed-secrets = [\"token\", \"other\"]");
 }
 
-/// Keeps the header `x-auth` of the last request.
+/// Starts a server that records the `x-auth` header of the last request.
 async fn hears() -> (Arc<std::sync::Mutex<String>>, SocketAddr) {
     let heard = Arc::new(std::sync::Mutex::new(String::new()));
     let keep = Arc::clone(&heard);
@@ -322,7 +323,7 @@ async fn hears() -> (Arc<std::sync::Mutex<String>>, SocketAddr) {
             let text = String::from_utf8_lossy(&asked[..length]).into_owned();
             let value = text.lines().find_map(|line| line.strip_prefix("x-auth: ")).unwrap_or_default();
             value.clone_into(&mut keep.lock().unwrap());
-            // the client may have gone
+            // The client may be gone.
             let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await;
         }
     })

@@ -1,4 +1,4 @@
-//! Compiled code between starts: taken only when this installation wrote it.
+//! The compiled code cache, which loads only what this installation wrote.
 
 use crate::support::*;
 use muster_wasm::HostOptions;
@@ -51,7 +51,7 @@ async fn what_was_used_longest_ago_makes_room_but_never_what_is_in_use() {
     };
     let (large, small) = (folder.join("large.cwasm"), folder.join("small.cwasm"));
     drop(used(&good, 0));
-    // 512 MiB, of which the disk has none
+    // A sparse file of 512 MiB.
     used(&large, 1).set_len(512 << 20).unwrap();
     fs::write(&small, b"1").unwrap();
     drop(used(&small, 2));
@@ -60,7 +60,7 @@ async fn what_was_used_longest_ago_makes_room_but_never_what_is_in_use() {
     stage.still_serves().await;
 }
 
-/// Changes the one file of the cache, starts again, and says whether the file was replaced.
+/// Modifies the cache's only file, restarts, and returns whether the file was replaced.
 async fn replaced_after(change: impl FnOnce(&Path, &Path)) -> bool {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("cache");
@@ -88,7 +88,7 @@ async fn a_changed_file_is_deleted_and_made_again() {
 async fn a_short_an_empty_and_a_foreign_file_are_made_again() {
     assert!(replaced_after(|_, file| fs::write(file, b"short").unwrap()).await);
     assert!(replaced_after(|_, file| fs::write(file, b"").unwrap()).await);
-    // sealed with another node's key
+    // Authenticated with another node's key.
     assert!(replaced_after(|folder, _| fs::write(folder.join("key"), [7; 32]).unwrap()).await);
     assert!(replaced_after(|folder, _| fs::write(folder.join("key"), b"damaged").unwrap()).await);
 }

@@ -1,4 +1,4 @@
-//! Push filters: wrong answers, what was asked of the subscriber, and that chance is the same each time.
+//! Push filters: invalid output, tracking of subscriber reads, and determinism.
 
 use crate::support::*;
 use muster_core::ServiceKey;
@@ -8,7 +8,7 @@ use muster_wasm::{
 };
 use std::{sync::Arc, time::Duration};
 
-/// Instances of three zones, one after the other; every fourth has none.
+/// Instances that cycle through three zones; every fourth has none.
 struct Zones {
     count: u32,
     zones: Arc<Column>,
@@ -83,7 +83,7 @@ pub async fn zone_filter(stage: &Stage) {
     let (selection, asked) = filter.select(question(Some("b"), 10, "")).await.unwrap();
     assert_eq!(selection, Selection::Only(vec![2, 6]));
     assert_eq!(asked.labels, [("zone".to_owned(), Some("b".to_owned()))].into());
-    assert_eq!((asked.address, asked.app, asked.agent), (None, None, None), "it did not ask for these");
+    assert_eq!((asked.address, asked.app, asked.agent), (None, None, None), "these were not read");
     let (selection, asked) = filter.select(question(None, 10, "")).await.unwrap();
     assert_eq!(selection, Selection::All);
     assert!(asked.same_for(&FilterSubscriber::default()));
@@ -99,14 +99,14 @@ pub async fn tells_time(stage: &Stage) {
     let (first, _) = filter.select(question(None, 64, "")).await.unwrap();
     assert_ne!(first, Selection::Only(vec![]), "the guest decides nothing");
     for _ in 0..5 {
-        // a new version has new instances: nothing is left of the first answer
+        // A new version has new instances, so no state remains from the first call.
         let filter = self::filter(stage, "tells_time").await;
         let (again, _) = filter.select(question(None, 64, "")).await.unwrap();
         assert_eq!(again, first);
     }
 }
 
-/// A version tells how many it would leave before it is the one that everybody asks.
+/// A version reports how many instances it would select before it is activated.
 pub async fn chooses_nobody(stage: &Stage) {
     let manifest = || named("guest", PluginKind::PushFilter);
     for (guest, left) in [("chooses_nobody", 0), ("zone_filter", 5)] {

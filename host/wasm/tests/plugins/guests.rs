@@ -1,7 +1,8 @@
-//! One block for each guest in `tests/guests`: what it does, how it ends, and that nobody else notices.
+//! One block per guest in `tests/guests`, checking its behaviour, its outcome and that other plugins are
+//! unaffected.
 //!
-//! The macro makes the table of tested guests from the very blocks, so a guest cannot be in it without a test; the
-//! last test compares the table with the folders, so a guest cannot be there without being in it.
+//! The macro derives the list of tested guests from the blocks, and a test compares that list with the
+//! directories, so every guest must have a test.
 
 use crate::support::*;
 use muster_wasm::{FaultKind, HostOptions, LoadError, Outcome, PluginError, PluginKind, Settings};
@@ -32,12 +33,12 @@ fn every_guest_on_disk_has_a_test() {
 
 guests! {
     well_behaved {
-        async fn tells_an_open_port_from_a_closed_one(stage) {
+        async fn distinguishes_open_and_closed_ports(stage) {
             let good = stage.host.health_check("good").unwrap();
             let run = run(&good, closed().await, "").await;
             assert_eq!(run.result.unwrap().outcome, Outcome::Failed);
         }
-        async fn leaves_a_record_of_what_it_asked(stage) {
+        async fn host_calls_are_logged(stage) {
             let good = stage.host.health_check("good").unwrap();
             let run = good.check(muster_wasm::CheckCall { trace: true, ..call(stage.silent, "") }).await;
             let calls: Vec<_> = run.trace.iter().map(|call| (call.call, call.detail.as_str())).collect();
@@ -45,11 +46,11 @@ guests! {
         }
     }
     chaos {
-        async fn each_thing_it_is_told_ends_as_it_must(stage) {
+        async fn each_misbehaviour_has_the_expected_error(stage) {
             stage.load("chaos", named("CHAOS", PluginKind::HealthCheck)).await.unwrap();
             let chaos = stage.host.health_check("CHAOS").unwrap();
             let told = |word: u8| serve(move |mut stream| async move {
-                // the guest may have gone
+                // The guest may be gone.
                 let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, &[word]).await;
             });
             let good = told(b'g').await;
@@ -65,44 +66,44 @@ guests! {
                 (b'?', "plugin.fault.unsupported"),
             ] {
                 assert_eq!(code(&run(&chaos, told(word).await, "").await.result), ends, "{}", char::from(word));
-                // neither five faults in a row nor half of twenty calls: no quarantine
+                // Stay below five consecutive faults and half of twenty calls, to avoid quarantine.
                 for _ in 0..2 {
                     assert_eq!(said(run(&chaos, good, "").await.result), "good");
                 }
             }
-            // it ends as it likes, in a fault or out of time, but never as a verdict
+            // May end in a fault or a timeout, but never in a verdict.
             let flood = run(&chaos, told(b'f').await, "").await.result;
             assert!(flood.is_err(), "{flood:?}");
             assert_eq!(said(run(&chaos, told(b'h').await, "").await.result), "hoards");
         }
     }
     subtly_wrong {
-        async fn is_found_out_by_targets_that_are_ill(stage) {
+        async fn is_caught_by_fault_injection(stage) {
             let greets = |mut stream| async move {
                 let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, b"well").await;
             };
             let well = serve(greets).await;
             for (way, alone) in [
                 ("honest", "Ok(())"),
-                ("always", "Err(Passes(Refuses))"),
-                ("refused", "Err(Passes(Refuses))"),
-                ("garbage", "Err(Passes(Noise))"),
-                ("last", "Err(Passes(Refuses))"),
-                ("tenth", "Err(Passes("),
-                ("sleeps", "Err(Breaks { illness: Refuses"),
+                ("always", "Err(FalsePass(Refuses))"),
+                ("refused", "Err(FalsePass(Refuses))"),
+                ("garbage", "Err(FalsePass(Noise))"),
+                ("last", "Err(FalsePass(Refuses))"),
+                ("tenth", "Err(FalsePass("),
+                ("sleeps", "Err(Crashed { fault: Refuses"),
             ] {
                 let check = stage.check(&format!("subtly_wrong:{way}")).await;
                 let said = format!("{:?}", check.meets_the_ill(call(well, "")).await);
                 assert!(said.starts_with(alone), "{way}: {said}");
                 let spoilt = check.meets_the_spoilt(call(well, "")).await;
-                // who never asks his target is found out by the first of the two alone
+                // A guest that never contacts its target is caught only by the synthetic faults.
                 assert_eq!(spoilt == Ok(true), ["honest", "always"].contains(&way), "{way}: {spoilt:?}");
-                assert_ne!(spoilt, Ok(false), "{way}: the target is well");
+                assert_ne!(spoilt, Ok(false), "{way}: the target is healthy");
             }
         }
-        async fn is_refused_where_it_has_sockets_of_its_own(stage) {
+        async fn is_tested_against_a_refused_port_with_wasi_sockets(stage) {
             for (way, expected) in
-                [("honest", "Ok(())"), ("always", "Err(Passes(Refuses))"), ("refused", "Err(Passes(Refuses))")]
+                [("honest", "Ok(())"), ("always", "Err(FalsePass(Refuses))"), ("refused", "Err(FalsePass(Refuses))")]
             {
                 let guest = format!("subtly_wrong:{way}");
                 let check = stage.check_with(&guest, |manifest| manifest.grants.wasi_sockets = true).await;
@@ -110,7 +111,7 @@ guests! {
                 assert_eq!(format!("{said:?}"), expected, "{way}");
             }
         }
-        async fn who_only_connects_is_judged_by_connections(stage) {
+        async fn connect_only_check_passes_fault_injection(stage) {
             let good = stage.host.health_check("good").unwrap();
             let began = Instant::now();
             assert_eq!(good.meets_the_ill(call(stage.silent, "")).await, Ok(()));
@@ -120,7 +121,7 @@ guests! {
         }
     }
     connects {
-        async fn tells_who_takes_a_connection(stage) {
+        async fn passes_only_if_the_target_accepts(stage) {
             let check = stage.check("connects").await;
             assert_eq!(run(&check, stage.silent, "").await.result.unwrap().outcome, Outcome::Passed);
             assert_eq!(run(&check, closed().await, "").await.result.unwrap().outcome, Outcome::Failed);
@@ -138,14 +139,14 @@ guests! {
         }
     }
     endless_loop {
-        async fn is_ended_when_its_cpu_is_used_up(stage) {
+        async fn is_aborted_at_the_cpu_limit(stage) {
             let check = stage.check("endless_loop").await;
             let run = run(&check, stage.silent, "").await;
             assert_eq!(code(&run.result), "plugin.cpu");
             assert!(run.took >= Duration::from_millis(40), "ended after {:?}", run.took);
             assert!(run.took < DEADLINE, "ended after {:?}", run.took);
         }
-        async fn is_ended_by_the_wall_when_it_may_use_more_cpu(stage) {
+        async fn is_aborted_at_the_deadline_with_a_high_cpu_limit(stage) {
             let check = stage.check_with("endless_loop", |manifest| {
                 manifest.limits.cpu = Some(Duration::from_secs(60));
             }).await;
@@ -153,7 +154,7 @@ guests! {
             assert_eq!(code(&run.result), "plugin.deadline");
             assert!(run.took < DEADLINE + Duration::from_millis(300), "ended after {:?}", run.took);
         }
-        async fn is_not_taken_for_one_that_waits_in_its_sockets(stage) {
+        async fn is_not_mistaken_for_a_socket_wait(stage) {
             let check = stage.check_with("endless_loop", |manifest| {
                 manifest.limits.cpu = Some(Duration::from_secs(60));
                 manifest.grants.wasi_sockets = true;
@@ -162,7 +163,7 @@ guests! {
         }
     }
     loops_when_described {
-        async fn is_not_taken_in(stage) {
+        async fn is_rejected_at_load(stage) {
             let error = stage.load("loops_when_described", manifest()).await.unwrap_err();
             assert!(matches!(error, LoadError::Describe(PluginError::Cpu { .. })), "{error:?}");
             assert!(stage.host.health_check("guest").is_none());
@@ -181,24 +182,24 @@ guests! {
                 assert!((100..400).contains(&run.took.as_millis()), "ended after {:?}", run.took);
             }
             let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
-            assert_eq!(info.state, muster_wasm::PluginState::Ready, "slow targets are no faults of the plugin");
+            assert_eq!(info.state, muster_wasm::PluginState::Ready, "a slow target is not a plugin fault");
             assert_eq!(info.counters.faults, [].into());
         }
     }
     sleeps {
-        async fn is_its_own_fault(stage) {
+        async fn is_a_plugin_fault(stage) {
             let check = stage.check("sleeps").await;
             let run = run(&check, stage.silent, "").await;
             assert_eq!(code(&run.result), "plugin.deadline");
             assert!(run.took < DEADLINE + Duration::from_millis(300), "ended after {:?}", run.took);
         }
-        async fn is_its_own_fault_where_it_has_sockets_and_dials_nobody(stage) {
+        async fn is_a_plugin_fault_with_unused_wasi_sockets(stage) {
             let check = stage.check_with("sleeps", |manifest| manifest.grants.wasi_sockets = true).await;
             assert_eq!(code(&run(&check, stage.silent, "").await.result), "plugin.deadline");
         }
     }
     hoards_memory {
-        async fn is_given_a_new_instance_before_it_has_all(stage) {
+        async fn is_recycled_before_reaching_the_memory_limit(stage) {
             let check = stage.check("hoards_memory").await;
             for _ in 0..600 {
                 assert!(run(&check, stage.silent, "").await.result.is_ok());
@@ -206,19 +207,19 @@ guests! {
         }
     }
     watches_clocks {
-        async fn is_not_told_the_same_twice(stage) {
+        async fn sees_the_clocks_advance(stage) {
             let check = stage.check("watches_clocks").await;
             let first = said(run(&check, stage.silent, "").await.result);
             assert_ne!(first, said(run(&check, stage.silent, "").await.result));
         }
     }
     tells_secrets {
-        async fn gets_nothing_of_them_into_a_trace(stage) {
+        async fn secrets_do_not_reach_the_trace(stage) {
             crate::traces::no_secret_is_in_a_trace(stage).await;
         }
     }
     memory_bomb {
-        async fn is_stopped_at_its_own_bound(stage) {
+        async fn is_stopped_at_its_memory_limit(stage) {
             let check = stage.check("memory_bomb").await;
             let before = resident();
             let run = run(&check, stage.silent, "").await;
@@ -226,7 +227,7 @@ guests! {
             let grown = resident().saturating_sub(before);
             assert!(grown < 64 << 20, "the process grew by {grown} bytes");
         }
-        async fn may_not_have_less_than_it_starts_with(stage) {
+        async fn fails_to_load_with_a_limit_below_its_initial_memory(stage) {
             let mut small = manifest();
             small.limits.memory = 64 << 10;
             let error = stage.load("memory_bomb", small).await.unwrap_err();
@@ -234,7 +235,7 @@ guests! {
         }
     }
     panics {
-        async fn is_a_trap_with_its_last_words_on_one_line(stage) {
+        async fn trap_includes_stderr_on_one_line(stage) {
             let check = stage.check("panics").await;
             let Err(PluginError::Trap { text, .. }) = run(&check, stage.silent, "").await.result else {
                 panic!("no trap");
@@ -242,14 +243,14 @@ guests! {
             assert!(text.contains("the guest gave up fake log line"), "{text}");
             assert!(!text.contains('\n'), "{text}");
         }
-        async fn every_way_to_break_is_a_trap(stage) {
+        async fn every_kind_of_crash_is_a_trap(stage) {
             let check = stage.check("panics").await;
             for way in ["abort", "pointer"] {
                 assert_eq!(code(&run(&check, stage.silent, way).await.result), "plugin.trap", "{way}");
             }
             assert_eq!(code(&run(&check, stage.silent, "exit").await.result), "plugin.trap", "exit");
         }
-        async fn what_it_says_is_told_apart(stage) {
+        async fn fault_kinds_are_distinguished(stage) {
             let check = stage.check("panics").await;
             for (what, expected) in [
                 ("internal", FaultKind::Internal),
@@ -262,7 +263,7 @@ guests! {
                 assert_eq!(kind, expected);
             }
         }
-        async fn in_validate_it_is_an_error_too(stage) {
+        async fn trap_in_validate_is_an_error(stage) {
             let check = stage.check("panics").await;
             assert_eq!(check.validate(&settings("fine")).await.unwrap(), []);
             assert_eq!(check.validate(&settings("trap")).await.unwrap_err().code(), "plugin.trap");
@@ -278,7 +279,7 @@ guests! {
         }
     }
     huge_output {
-        async fn is_cut_to_what_a_verdict_holds(stage) {
+        async fn verdict_is_truncated(stage) {
             let check = stage.check("huge_output").await;
             let message = run(&check, stage.silent, "").await.result.unwrap().message;
             assert_eq!(message.len(), 256);
@@ -288,14 +289,14 @@ guests! {
             assert_eq!(facts.len(), 16);
             assert!(facts.iter().all(|(key, value)| key.len() <= 256 && value.len() <= 256));
         }
-        async fn of_megabytes_does_not_reach_the_host(stage) {
+        async fn megabytes_of_output_are_not_copied_to_the_host(stage) {
             let check = stage.check("huge_output").await;
             let before = resident();
             let run = run(&check, stage.silent, "too much").await;
             assert_eq!(code(&run.result), "plugin.output-too-large", "{:?}", run.result);
             assert!(resident().saturating_sub(before) < 32 << 20);
         }
-        async fn of_validate_is_cut_as_well(stage) {
+        async fn validation_problems_are_truncated(stage) {
             let check = stage.check("huge_output").await;
             let problems = check.validate(&Settings::new()).await.unwrap();
             assert_eq!(problems.len(), 64);
@@ -303,39 +304,39 @@ guests! {
         }
     }
     huge_log {
-        async fn is_kept_to_a_few_lines(stage) {
+        async fn log_is_limited_to_a_few_lines(stage) {
             let check = stage.check("huge_log").await;
             let run = check.check(muster_wasm::CheckCall { trace: true, ..call(stage.silent, "") }).await;
             assert_eq!(said(run.result), "logged");
             assert_eq!(run.trace.len(), 16);
             assert!(run.trace.iter().all(|line| line.detail.len() <= 512 && !line.detail.contains('\n')));
         }
-        async fn of_megabytes_in_a_line_ends_the_call(stage) {
+        async fn oversized_log_line_aborts_the_call(stage) {
             let check = stage.check("huge_log").await;
             let run = run(&check, stage.silent, "huge").await;
             assert_eq!(code(&run.result), "plugin.output-too-large", "{:?}", run.result);
         }
     }
     lies_about_schema {
-        async fn is_not_taken_in(stage) {
+        async fn is_rejected_at_load(stage) {
             let error = stage.load("lies_about_schema", manifest()).await.unwrap_err();
             assert_eq!(
                 error.to_string(),
-                "guest: its description is wrong: its default for setting 'n' must be a whole number from 1 to 5, \
+                "guest: invalid descriptor: default for setting 'n' must be a whole number from 1 to 5, \
                  is \"6\""
             );
             assert!(stage.host.health_check("guest").is_none());
         }
     }
     lies_about_name {
-        async fn is_not_taken_in(stage) {
+        async fn is_rejected_at_load(stage) {
             let error = stage.load("lies_about_name", manifest()).await.unwrap_err();
             assert!(matches!(error, LoadError::Description { .. }), "{error}");
             assert!(stage.host.health_check("TCP").is_none());
         }
     }
     dials_elsewhere {
-        async fn is_refused_by_the_name_of_its_import(stage) {
+        async fn is_rejected_with_the_name_of_the_import(stage) {
             let error = stage.load("dials_elsewhere", manifest()).await.unwrap_err();
             let LoadError::NotGranted { import, hint, .. } = error else { panic!("{error}") };
             assert!(import.starts_with("wasi:sockets/"), "{import}");
@@ -357,7 +358,7 @@ guests! {
                 assert!(fine, "{what}: {told}");
             }
         }
-        async fn reaches_what_is_granted_beyond_the_target(_stage) {
+        async fn reaches_granted_hosts(_stage) {
             crate::beyond::sockets().await;
         }
         async fn waits_for_its_target(stage) {
@@ -387,7 +388,7 @@ guests! {
             assert!(told.starts_with("8 then") && told.contains("Denied"), "{told}");
             assert_eq!(said(run(&check, stage.silent, "8").await.result), "8 connections");
         }
-        async fn the_line_that_would_allow_it_is_told(stage) {
+        async fn denial_reports_the_line_to_add(stage) {
             let check = stage.check("too_many_connections").await;
             let traced = |what| muster_wasm::CheckCall { trace: true, ..call(stage.silent, what) };
             let refused = |run: muster_wasm::CheckRun| {
@@ -398,7 +399,7 @@ guests! {
             assert_eq!(refused(check.check(traced("9")).await), [line]);
             assert_eq!(refused(check.check(traced("8")).await), [""; 0]);
         }
-        async fn the_operator_may_allow_less_than_the_manifest_asks_for(_stage) {
+        async fn operator_can_cap_the_manifest_limit(_stage) {
             let bounds = muster_wasm::Bounds { connections: Some(2), ..Default::default() };
             let options = HostOptions { bounds: [("guest".to_owned(), bounds)].into(), ..options() };
             let stage = Stage::with(options).await;
@@ -408,7 +409,7 @@ guests! {
             assert_eq!(refused, Some("add to [plugins.grants.guest] in the node's settings: connections = 4"));
             assert!(said(run.result).starts_with("2 then"));
         }
-        async fn more_handles_than_an_instance_may_hold_are_a_trap(stage) {
+        async fn exceeding_the_handle_limit_traps(stage) {
             let check = stage.check_with("too_many_connections", |manifest| {
                 manifest.limits.connections = 1000;
             }).await;
@@ -424,14 +425,14 @@ guests! {
                 assert!(told.starts_with("1048576 then") && told.contains("Denied"), "{what}: {told}");
             }
         }
-        async fn at_once_it_ends_the_call(stage) {
+        async fn single_oversized_write_aborts_the_call(stage) {
             let check = stage.check("too_much_traffic").await;
             let run = run(&check, stage.silent, "at once").await;
             assert_eq!(code(&run.result), "plugin.output-too-large", "{:?}", run.result);
         }
     }
     keeps_connection {
-        async fn is_never_called_again_with_it(stage) {
+        async fn instance_with_an_open_connection_is_not_reused(stage) {
             let check = stage.check("keeps_connection").await;
             for _ in 0..3 {
                 assert_eq!(said(run(&check, stage.silent, "").await.result), "new");
@@ -439,13 +440,13 @@ guests! {
         }
     }
     counts_calls {
-        async fn is_reused_one_call_after_the_other(stage) {
+        async fn instance_is_reused(stage) {
             let check = stage.check("counts_calls").await;
             for n in 1..=3 {
                 assert_eq!(said(run(&check, stage.silent, "").await.result), format!("{n} from public"));
             }
         }
-        async fn starts_anew_for_each_call_when_the_manifest_says_so(stage) {
+        async fn fresh_mode_uses_a_new_instance_per_call(stage) {
             let check = stage.check_with("counts_calls", |manifest| {
                 manifest.instances.mode = muster_wasm::InstanceMode::Fresh;
             }).await;
@@ -453,7 +454,7 @@ guests! {
                 assert_eq!(said(run(&check, stage.silent, "").await.result), "1 from public");
             }
         }
-        async fn is_thrown_away_after_its_number_of_calls(stage) {
+        async fn instance_is_discarded_at_the_call_limit(stage) {
             let check = stage.check_with("counts_calls", |manifest| manifest.instances.calls = 2).await;
             let mut told = Vec::new();
             for _ in 0..4 {
@@ -461,12 +462,12 @@ guests! {
             }
             assert_eq!(told, ["1 from public", "2 from public", "1 from public", "2 from public"]);
         }
-        async fn is_thrown_away_when_it_has_swollen(stage) {
+        async fn instance_is_discarded_after_high_memory_use(stage) {
             let check = stage.check("counts_calls").await;
             assert_eq!(said(run(&check, stage.silent, "swell").await.result), "1 from public");
             assert_eq!(said(run(&check, stage.silent, "").await.result), "1 from public");
         }
-        async fn with_secrets_it_never_serves_two_namespaces(stage) {
+        async fn instance_with_secrets_serves_one_namespace(stage) {
             let check = stage.check("counts_calls").await;
             for (namespace, expected) in [("a", "1 from a"), ("b", "1 from b"), ("a", "2 from a"), ("b", "2 from b")] {
                 let mut call = call(stage.silent, "");
@@ -474,13 +475,13 @@ guests! {
                 assert_eq!(said(check.check(call).await.result), expected);
             }
         }
-        async fn is_not_shown_secrets_when_it_validates(stage) {
+        async fn secrets_are_masked_for_validation(stage) {
             let check = stage.check("counts_calls").await;
             let settings = Settings::from([("password".into(), "hunter2".into())]);
             let problems = check.validate(&settings).await.unwrap();
             assert_eq!(problems[0].message, "secret");
         }
-        async fn the_schema_is_judged_without_it(stage) {
+        async fn schema_is_validated_by_the_host(stage) {
             let check = stage.check("counts_calls").await;
             let problems = check.validate(&[("passwrd".into(), "x".into())].into()).await.unwrap();
             assert_eq!(problems.len(), 1);
@@ -488,19 +489,19 @@ guests! {
         }
     }
     starts_tls {
-        async fn reaches_a_server_with_any_certificate_when_it_does_not_look(stage) {
+        async fn accepts_any_certificate_without_verification(stage) {
             let check = stage.check("starts_tls").await;
             assert_eq!(said(run(&check, crate::traps::tls_echo().await, "").await.result), "ping");
         }
-        async fn any_certificate_is_any_one_that_servers_have(stage) {
-            // as `openssl x509 -req` writes it without extensions
+        async fn accepts_a_version_1_certificate_without_verification(stage) {
+            // As generated by `openssl x509 -req` without extensions.
             let server = crate::traps::tls_echo_as(include_bytes!("tls/version-1.pem")).await;
             let check = stage.check("starts_tls").await;
             assert_eq!(said(run(&check, server, "").await.result), "ping");
             let told = said(run(&check, server, "verify").await.result);
             assert!(told.contains("Tls"), "{told}");
         }
-        async fn is_told_that_the_certificate_is_not_trusted(stage) {
+        async fn untrusted_certificate_is_reported(stage) {
             let check = stage.check("starts_tls").await;
             let told = said(run(&check, crate::traps::tls_echo().await, "verify").await.result);
             assert!(told.contains("Tls") && told.contains("certificate"), "{told}");
@@ -512,30 +513,30 @@ guests! {
         }
     }
     speaks_tls {
-        async fn trusts_whom_it_is_told_to(stage) {
+        async fn trusts_the_configured_cas(stage) {
             crate::tls::trusts_whom_it_is_told_to(stage).await;
         }
-        async fn shows_a_certificate_that_it_never_sees(stage) {
+        async fn presents_a_sealed_client_certificate(stage) {
             crate::tls::shows_a_certificate_that_it_never_sees(stage).await;
         }
-        async fn takes_keys_and_certificates_as_people_have_them(stage) {
+        async fn accepts_common_pem_layouts(stage) {
             crate::tls::takes_keys_and_certificates_as_people_have_them(stage).await;
         }
-        async fn agrees_on_a_protocol(stage) {
+        async fn negotiates_alpn(stage) {
             crate::tls::agrees_on_a_protocol(stage).await;
         }
-        async fn gets_no_less_than_it_wishes(stage) {
+        async fn is_never_downgraded(stage) {
             crate::tls::gets_no_less_than_it_wishes(stage).await;
         }
-        async fn is_begun_by_the_host_when_it_is_pure(stage) {
+        async fn host_performs_the_handshake_of_a_pure_check(stage) {
             crate::tls::is_begun_by_the_host_when_it_is_pure(stage).await;
         }
-        async fn leaves_a_trace_without_what_it_used(stage) {
+        async fn trace_omits_certificates_and_keys(stage) {
             crate::tls::leaves_a_trace_without_what_it_used(stage).await;
         }
     }
     fetches {
-        async fn gets_an_answer_cut_at_its_bound(stage) {
+        async fn response_is_truncated_at_the_limit(stage) {
             let check = stage.check("fetches").await;
             let page = |size: usize| {
                 let mut page = format!("HTTP/1.1 200 OK\r\ncontent-length: {size}\r\n\r\n").into_bytes();
@@ -549,7 +550,7 @@ guests! {
             let told = said(run(&check, answering(page(1_000_000)).await, "/").await.result);
             assert_eq!(told, "200 with 65536 bytes, cut true");
         }
-        async fn follows_no_redirect_and_names_no_endpoint(stage) {
+        async fn follows_no_redirect_and_is_denied_other_endpoints(stage) {
             let check = stage.check("fetches").await;
             let away = b"HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n";
             let told = said(run(&check, answering(away.to_vec()).await, "/").await.result);
@@ -557,7 +558,7 @@ guests! {
             let told = said(run(&check, stage.silent, "elsewhere").await.result);
             assert!(told.contains("Denied"), "{told}");
         }
-        async fn survives_answers_that_are_none(stage) {
+        async fn malformed_responses_are_errors(stage) {
             let check = stage.check("fetches").await;
             for answer in ["", "hello\r\n\r\n", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nxx", "HTTP/1.1 999999 x\r\n\r\n"] {
                 let told = said(run(&check, answering(answer.into()).await, "/").await.result);
@@ -574,41 +575,41 @@ guests! {
         }
     }
     reaches_beyond {
-        async fn reaches_what_both_sides_allow(_stage) {
+        async fn reaches_hosts_allowed_by_manifest_and_operator(_stage) {
             crate::beyond::both_sides().await;
         }
-        async fn is_granted_more_and_less_while_it_is_loaded(_stage) {
+        async fn grants_can_change_while_it_is_loaded(_stage) {
             crate::beyond::changed_while_loaded().await;
         }
-        async fn a_name_is_judged_by_what_it_stands_for_when_it_is_dialled(_stage) {
+        async fn name_is_checked_by_its_resolved_address(_stage) {
             crate::beyond::names().await;
         }
         async fn an_endpoint_that_hangs_is_not_the_targets_failure(stage) {
             crate::beyond::hangs(stage).await;
         }
-        async fn a_fault_for_want_of_a_grant_names_it_and_does_not_count(stage) {
+        async fn fault_from_a_missing_grant_names_it_and_is_not_counted(stage) {
             crate::beyond::gives_up(stage).await;
         }
-        async fn sends_a_secret_that_it_never_sees(stage) {
+        async fn sends_a_sealed_secret(stage) {
             crate::beyond::sealed(stage).await;
         }
-        async fn a_secret_that_is_not_sealed_is_not_filled_in(stage) {
+        async fn unsealed_secret_is_not_substituted(stage) {
             crate::beyond::not_sealed(stage).await;
         }
     }
     asks_for_more {
-        async fn is_refused_by_the_name_of_its_import(stage) {
+        async fn is_rejected_with_the_name_of_the_import(stage) {
             let error = stage.load("asks_for_more", manifest()).await.unwrap_err();
             let LoadError::NotGranted { import, .. } = &error else { panic!("{error}") };
             assert_eq!(import, "muster:plugin/files@0.1.0");
-            assert!(error.to_string().contains("no grant gives this to a health-check"), "{error}");
+            assert!(error.to_string().contains("it cannot be granted to a health-check"), "{error}");
         }
     }
     remembers {
-        async fn judges_an_answer_once(stage) {
+        async fn verdict_is_cached_by_response(stage) {
             crate::pure::judges_an_answer_once(stage).await;
         }
-        async fn is_asked_each_time_when_it_looks_at_a_clock(stage) {
+        async fn is_called_every_time_when_it_reads_a_clock(stage) {
             crate::pure::is_asked_each_time_when_it_looks_at_a_clock(stage).await;
         }
         async fn is_called_every_time_when_it_reads_its_target(stage) {
@@ -617,28 +618,28 @@ guests! {
         async fn is_called_every_time_when_it_continues_after_a_response(stage) {
             crate::pure::is_called_every_time_when_it_continues_after_a_response(stage).await;
         }
-        async fn has_no_instance_that_waits_for_a_target(stage) {
+        async fn slow_target_occupies_no_instance(stage) {
             crate::pure::has_no_instance_that_waits_for_a_target(stage).await;
         }
-        async fn that_begins_otherwise_is_made_again(stage) {
+        async fn deviating_probe_is_retried(stage) {
             crate::pure::that_begins_otherwise_is_made_again(stage).await;
         }
-        async fn leaves_its_connection_to_the_next_check(stage) {
+        async fn connection_is_reused_by_the_next_probe(stage) {
             crate::kept::leaves_its_connection_to_the_next_check(stage).await;
         }
-        async fn leaves_its_connection_when_it_is_not_asked_again(stage) {
+        async fn connection_is_pooled_on_a_cache_hit(stage) {
             crate::kept::leaves_its_connection_when_it_is_not_asked_again(stage).await;
         }
-        async fn is_asked_on_a_new_connection_when_the_old_one_is_gone(stage) {
+        async fn reconnects_when_the_pooled_connection_is_closed(stage) {
             crate::kept::is_asked_on_a_new_connection_when_the_old_one_is_gone(stage).await;
         }
-        async fn outlives_no_call_where_nothing_shall(stage) {
+        async fn fresh_mode_pools_no_connection(stage) {
             crate::kept::outlives_no_call_where_nothing_shall(stage).await;
         }
-        async fn cannot_tell_when_the_old_connection_is_silent(stage) {
+        async fn silent_pooled_connection_is_inconclusive(stage) {
             crate::kept::cannot_tell_when_the_old_connection_is_silent(stage).await;
         }
-        async fn traps_with_a_farewell_that_is_too_long(stage) {
+        async fn oversized_goodbye_traps(stage) {
             crate::kept::traps_with_a_farewell_that_is_too_long(stage).await;
         }
     }
@@ -648,26 +649,26 @@ guests! {
         }
     }
     reads_around {
-        async fn gets_what_was_granted_and_nothing_else(stage) {
+        async fn reads_only_granted_resources(stage) {
             crate::lookups::reads_around(stage).await;
         }
-        async fn is_refused_without_its_grants(stage) {
+        async fn is_rejected_without_its_grants(stage) {
             let error = stage.load("reads_around", named("guest", PluginKind::MemberLookup)).await.unwrap_err();
             assert!(matches!(error, LoadError::NotGranted { .. }), "{error}");
         }
     }
     names_members {
-        async fn as_if_asked_for_the_first_time(stage) {
+        async fn candidate_repeats_the_last_lookup_without_a_cookie(stage) {
             crate::lookups::names_members(stage).await;
         }
     }
     wrong_indices {
-        async fn are_not_passed_on(stage) {
+        async fn are_rejected(stage) {
             crate::filters::wrong_indices(stage).await;
         }
     }
     chooses_nobody {
-        async fn says_so_before_it_is_asked_by_all(stage) {
+        async fn empty_selection_is_visible_before_activation(stage) {
             crate::filters::chooses_nobody(stage).await;
         }
     }
@@ -677,7 +678,7 @@ guests! {
         }
     }
     tells_time {
-        async fn the_same_time_each_time(stage) {
+        async fn is_deterministic(stage) {
             crate::filters::tells_time(stage).await;
         }
     }

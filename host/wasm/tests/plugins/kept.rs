@@ -1,4 +1,4 @@
-//! Connections that a check leaves to the next one.
+//! Connection pooling between probes.
 
 use crate::support::*;
 use muster_wasm::{CheckCall, HealthCheck, InstanceMode, Outcome};
@@ -14,7 +14,8 @@ use tokio::{
     sync::mpsc::{UnboundedReceiver, unbounded_channel},
 };
 
-/// Answers every `hi` on a connection with the connection's number, `most` times. The farewells come through the channel.
+/// Starts a server that responds to each `hi` with the connection's number, up to `max_requests` times.
+/// Goodbye messages arrive on the channel.
 async fn counting(most: usize) -> (SocketAddr, UnboundedReceiver<String>) {
     let count = Arc::new(AtomicU32::new(0));
     let (farewells, heard) = unbounded_channel();
@@ -61,7 +62,7 @@ pub async fn leaves_its_connection_to_the_next_check(stage: &Stage) {
             "dial.keep: for the next check"
         ]
     );
-    // what is left to one check is not there for a second at the same time
+    // A pooled connection is not shared by concurrent probes.
     loop {
         let (one, two) = tokio::join!(check.check(first.clone()), check.check(first.clone()));
         let mut both =
@@ -72,7 +73,7 @@ pub async fn leaves_its_connection_to_the_next_check(stage: &Stage) {
         }
         assert_eq!(both, ["0", "0"], "one had ended when the other began");
     }
-    // a newer version begins anew, and the host says farewell to what nobody takes any more
+    // A new version starts with an empty pool, and the host sends the goodbye on the old connections.
     let newer = stage.check("remembers").await;
     for _ in 0..2 {
         assert_eq!(farewells.recv().await.unwrap(), "bye");
@@ -89,7 +90,7 @@ pub async fn outlives_no_call_where_nothing_shall(stage: &Stage) {
     }
 }
 
-/// Answers once on each connection, and then holds it in silence: as one looks that leads nowhere any more.
+/// The server responds once per connection and then stays silent, like a half-open connection.
 pub async fn cannot_tell_when_the_old_connection_is_silent(stage: &Stage) {
     let count = Arc::new(AtomicU32::new(0));
     let address = serve(move |mut stream| {
@@ -98,7 +99,7 @@ pub async fn cannot_tell_when_the_old_connection_is_silent(stage: &Stage) {
             let mut asked = [0; 2];
             stream.read_exact(&mut asked).await.unwrap();
             stream.write_all(number.as_bytes()).await.unwrap();
-            // until the other side has had enough
+            // Until the client closes the connection.
             let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
         }
     })
@@ -118,16 +119,16 @@ pub async fn leaves_its_connection_when_it_is_not_asked_again(stage: &Stage) {
     let check = stage.check_with("remembers", |manifest| manifest.instances.pure = true).await;
     let (address, _farewells) = counting(6).await;
     let call = call(address, "keeps");
-    assert_eq!(asked(&check, &call).await, "1: 0", "how it begins is learnt");
-    assert_eq!(asked(&check, &call).await, "2: 0", "and how when there is a connection");
-    assert_eq!(asked(&check, &call).await, "3: 0", "it is asked about what the host found");
+    assert_eq!(asked(&check, &call).await, "1: 0", "the prefix is recorded");
+    assert_eq!(asked(&check, &call).await, "2: 0", "the prefix for a pooled connection is recorded");
+    assert_eq!(asked(&check, &call).await, "3: 0", "the guest evaluates the response");
     for _ in 0..3 {
-        assert_eq!(asked(&check, &call).await, "3: 0", "and not again");
+        assert_eq!(asked(&check, &call).await, "3: 0", "the verdict is cached");
     }
     assert_eq!(
         asked(&check, &call).await,
         "4: 1",
-        "the target has closed it, and a new one has another answer"
+        "the target closed the connection, and the new one responds differently"
     );
 }
 

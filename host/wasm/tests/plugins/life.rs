@@ -1,4 +1,4 @@
-//! The life of a plugin: loading, replacing, quarantine, overload, the end of the host.
+//! Plugin lifecycle: loading, replacement, quarantine, overload and host shutdown.
 
 use crate::support::*;
 use muster_wasm::{
@@ -67,14 +67,14 @@ async fn a_version_is_called_beside_the_active_one_and_takes_its_place_and_leave
     let new = stage.host.prepare(component("does_nothing").await, manifest()).await.unwrap();
     let beside = new.health_check().unwrap();
     assert_eq!(said(run(&beside, stage.silent, "").await.result), "");
-    assert_eq!(message().await, "1 from public", "nobody else calls it");
+    assert_eq!(message().await, "1 from public", "the active version is unchanged");
     assert_eq!(new.info().counters.verdicts, [("passed", 1)].into());
     let former = stage.host.activate(&new).unwrap();
     assert_eq!(message().await, "");
     assert!(stage.host.activate(&new).is_none(), "it is active already");
     drop(stage.host.activate(&former));
-    assert_eq!(message().await, "1 from public", "what was idle is gone");
-    assert_eq!(message().await, "2 from public", "and is kept again");
+    assert_eq!(message().await, "1 from public", "idle instances were dropped");
+    assert_eq!(message().await, "2 from public", "instances are pooled again");
 }
 
 #[tokio::test]
@@ -89,7 +89,7 @@ async fn a_version_that_is_called_off_is_not_called_until_it_is_let() {
     assert_eq!(active.info().state, PluginState::CalledOff);
     active.call_off(false);
     assert_eq!(said(run(&check, stage.silent, "").await.result), "1 from public");
-    assert_eq!(active.info().state, PluginState::Ready, "it was no fault of its own");
+    assert_eq!(active.info().state, PluginState::Ready, "disabling does not count as a fault");
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn repeated_faults_put_a_plugin_in_quarantine_and_no_other() {
     assert!(matches!(info.state, PluginState::Quarantined { .. }));
     assert_eq!(info.counters.faults, [("plugin.trap", 5), ("plugin.quarantined", 1)].into());
     stage.check("panics").await;
-    assert_eq!(said(run(&check, stage.silent, "nothing").await.result), "", "a new version starts anew");
+    assert_eq!(said(run(&check, stage.silent, "nothing").await.result), "", "a new version is not quarantined");
     stage.still_serves().await;
 }
 
@@ -176,15 +176,15 @@ async fn an_exhausted_pool_is_overload_and_one_plugin_cannot_take_it_all() {
     stage.still_serves().await;
 }
 
-/// The pool has 16 slots, 12 of them for calls: if one plugin's idle instances took more than the other 4, the calls of
-/// another one would find none.
+/// The pool has 16 slots, 12 of them for calls. If one plugin's idle instances took more than the other 4,
+/// another plugin's calls would find no slot.
 #[tokio::test]
 async fn idle_instances_do_not_stand_in_the_way_of_another_plugins_calls() {
     let stage = Stage::with(HostOptions { pool: 16, max_in_flight: 12, ..options() }).await;
     let check = stage.check("hangs_in_host_call").await;
     let flood = flood().await;
     for target in [flood, stage.silent] {
-        // the first round leaves as many idle instances as it may, the second holds all places for calls
+        // The first round leaves the maximum of idle instances; the second holds all permits.
         let calls: Vec<_> = (0..12)
             .map(|_| {
                 let check = check.clone();
@@ -234,7 +234,7 @@ async fn a_host_dropped_in_async_code_ends_its_threads() {
     let before = threads();
     drop(handle);
     let began = Instant::now();
-    // other tests of this process come and go: only a host's worth of threads must be gone
+    // Other tests in this process start and stop threads, so only expect one host's threads to exit.
     while threads() + 3 > before && began.elapsed() < Duration::from_secs(5) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

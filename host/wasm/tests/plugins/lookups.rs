@@ -1,4 +1,4 @@
-//! Member lookups: answers that are too large, files and endpoints that were not granted.
+//! Member lookups: oversized results, and files and endpoints that are not granted.
 
 use crate::support::*;
 use muster_wasm::{
@@ -45,11 +45,11 @@ pub async fn huge_cookie(stage: &Stage) {
     assert_eq!(
         (members.len(), cookie.len(), next.0),
         (1, 4096, 1000),
-        "asked again after a second at the soonest"
+        "the minimum interval is one second"
     );
     let again = LookupCall { cookie: Some(vec![0; 7200]), ..question("cookie") };
     let LookupAnswer::Unchanged(next) = lookup.find(again).await.unwrap() else { panic!("changed") };
-    assert_eq!(next.0, 3_600_000, "asked again after an hour at the latest");
+    assert_eq!(next.0, 3_600_000, "the maximum interval is one hour");
 }
 
 pub async fn names_members(stage: &Stage) {
@@ -59,7 +59,7 @@ pub async fn names_members(stage: &Stage) {
         stage.host.prepare(component(guest).await, manifest).await.unwrap()
     };
     let other = prepared("names_members:others").await;
-    assert!(other.finds().is_none(), "nobody was asked yet");
+    assert!(other.finds().is_none(), "there has been no lookup yet");
     lookup.find(question("")).await.unwrap();
     for (version, expected) in [(other, &["127.0.0.77"][..]), (prepared("names_members:nobody").await, &[])] {
         let answer = version.finds().unwrap().await.unwrap();

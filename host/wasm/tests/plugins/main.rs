@@ -1,9 +1,9 @@
-//! Guests in the real runtime: every misbehaving one, the ten traps of wasmtime, the compiled-code cache, the life of
-//! a plugin. Each test ends with a good plugin that is still served.
+//! Integration tests with the real runtime: misbehaving guests, ten wasmtime pitfalls, the compiled code
+//! cache and the plugin lifecycle. Each test ends by checking that a well-behaved plugin still works.
 
-#![allow(clippy::disallowed_methods, reason = "tests keep their own time and their own tasks")]
-#![allow(unreachable_pub, reason = "one binary of a few files")]
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
+#![allow(clippy::disallowed_methods, reason = "tests use real time and spawn their own tasks")]
+#![allow(unreachable_pub, reason = "modules of a single test binary")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a panic fails the test")]
 
 mod beyond;
 mod cache;

@@ -1,5 +1,5 @@
-//! What was promised to the authors of plugins: frozen interfaces stay as they are, and components that were built from
-//! them go on working.
+//! Backward compatibility for plugin authors: frozen interfaces do not change, and components built against
+//! them keep working.
 
 use crate::support::*;
 use muster_wasm::{
@@ -24,7 +24,7 @@ fn digest(path: &Path) -> String {
     hex::encode(Sha256::digest(bytes))
 }
 
-/// The lines of a file that `sha256sum` wrote: paths and digests.
+/// Parses `sha256sum` output into paths and digests.
 fn digests(file: &Path) -> BTreeMap<String, String> {
     let text = fs::read_to_string(file).unwrap();
     let pair = |line: &str| line.split_once("  ").map(|(digest, path)| (path.to_owned(), digest.to_owned()));
@@ -43,7 +43,7 @@ fn frozen_interfaces_are_what_they_were() {
         assert_eq!(
             digest(&root().join(path)),
             *expected,
-            "{path} is frozen: make a new folder (wit/README.md)"
+            "{path} is frozen: create a new directory (wit/README.md)"
         );
     }
     let folders = names(&root().join("wit")).into_iter().filter(|name| name.starts_with("since_"));
@@ -137,7 +137,7 @@ async fn the_lookups_since_0_1_1_load_and_ask_for_their_name() {
         let names = LookupNames { keys: vec!["name".into()], server };
         let call = LookupCall { names, ..question(settings.into()) };
         assert_eq!(addresses(&stage, "dns", call).await, ["127.0.0.1"], "{version}");
-        // what the caller does not name is not granted
+        // A setting that the caller does not name is not granted.
         let denied = LookupCall {
             names: LookupNames { keys: Vec::new(), server },
             ..question([("name".to_owned(), "m.example".to_owned())].into())
@@ -148,12 +148,12 @@ async fn the_lookups_since_0_1_1_load_and_ask_for_their_name() {
     }
 }
 
-/// Answers every question for an A record with 127.0.0.1, and all others with nothing.
+/// Starts a server that responds to A queries with 127.0.0.1, and to all others with no records.
 async fn name_server() -> std::net::SocketAddr {
     use simple_dns::{CLASS, Packet, ResourceRecord, TYPE, rdata::A, rdata::RData};
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    #[allow(clippy::disallowed_methods, reason = "it ends with the test")]
+    #[allow(clippy::disallowed_methods, reason = "the task ends with the test")]
     tokio::spawn(async move {
         let mut bytes = [0; 512];
         while let Ok((length, from)) = socket.recv_from(&mut bytes).await {
@@ -198,7 +198,7 @@ async fn the_checks_and_filters_of_every_version_load_and_give_right_answers() {
     }
 }
 
-/// Between them they import everything that a check may have.
+/// Together these import every interface available to a check.
 #[tokio::test]
 async fn the_checks_that_ask_for_more_load_and_give_right_answers() {
     let stage = Stage::new().await;
@@ -224,7 +224,7 @@ async fn the_checks_that_ask_for_more_load_and_give_right_answers() {
     stage.still_serves().await;
 }
 
-/// Four healthy instances, of the clusters a, b, a, b.
+/// Four healthy instances in the clusters a, b, a, b.
 struct TwoClusters;
 
 impl Candidates for TwoClusters {

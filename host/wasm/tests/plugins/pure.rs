@@ -1,4 +1,4 @@
-//! Checks whose manifest says that they are pure: the host begins them by itself, and asks them only what is new.
+//! Pure checks: the host executes their prefix and calls the guest only for new responses.
 
 use crate::support::*;
 use muster_wasm::{CheckCall, HealthCheck, Target};
@@ -16,7 +16,7 @@ async fn pure(stage: &Stage) -> HealthCheck {
     stage.check_with("remembers", |manifest| manifest.instances.pure = true).await
 }
 
-/// What the guest says, which begins with how often its instance was called.
+/// Returns the verdict's message, which starts with the instance's call count.
 async fn asked(check: &HealthCheck, call: &CheckCall) -> String {
     said(check.check(call.clone()).await.result)
 }
@@ -24,19 +24,19 @@ async fn asked(check: &HealthCheck, call: &CheckCall) -> String {
 pub async fn judges_an_answer_once(stage: &Stage) {
     let check = pure(stage).await;
     let call = call(stage.silent, "");
-    assert_eq!(asked(&check, &call).await, "1", "how it begins is learnt");
-    assert_eq!(asked(&check, &call).await, "2", "it is asked about what the host found");
+    assert_eq!(asked(&check, &call).await, "1", "the prefix is recorded");
+    assert_eq!(asked(&check, &call).await, "2", "the guest evaluates the response");
     for _ in 0..5 {
-        assert_eq!(asked(&check, &call).await, "2", "and not again");
+        assert_eq!(asked(&check, &call).await, "2", "the verdict is cached");
     }
     let away = CheckCall { reach: closed().await, ..call.clone() };
     assert_eq!(asked(&check, &away).await, "3: away");
-    assert_eq!(asked(&check, &away).await, "4: away", "what failed is judged each time");
+    assert_eq!(asked(&check, &away).await, "4: away", "failures are not cached");
     let traced = CheckCall { trace: true, ..call.clone() };
-    assert_eq!(asked(&check, &traced).await, "5", "who wants to see it at work does");
+    assert_eq!(asked(&check, &traced).await, "5", "a traced call bypasses the cache");
     let check = stage.check("remembers").await;
     for calls in 1..4 {
-        assert_eq!(asked(&check, &call).await, calls.to_string(), "without the promise of its manifest");
+        assert_eq!(asked(&check, &call).await, calls.to_string(), "not declared pure");
     }
 }
 
@@ -59,7 +59,7 @@ pub async fn is_called_every_time_when_it_reads_its_target(stage: &Stage) {
     }
 }
 
-/// Says `first`, and then what it was told last.
+/// Starts a server that responds with `first` and then echoes the next request.
 async fn echoing(first: &'static [u8]) -> SocketAddr {
     serve(move |mut stream| async move {
         let mut asked = [0; 64];
@@ -80,7 +80,7 @@ pub async fn is_called_every_time_when_it_continues_after_a_response(stage: &Sta
     }
 }
 
-/// Answers each connection with another word, after a while.
+/// Starts a server that sends a different response on each connection, after a delay.
 async fn slow() -> SocketAddr {
     let count = Arc::new(AtomicU32::new(0));
     serve(move |mut stream| {
@@ -110,20 +110,20 @@ pub async fn has_no_instance_that_waits_for_a_target(stage: &Stage) {
         let said = one.await.unwrap();
         calls.push(said.split(':').next().unwrap().parse::<u32>().unwrap());
     }
-    // few instances have judged them all; had each waited for its target, there would be one for every call
+    // A few instances evaluated all responses. Had each waited for its target, there would be one per call.
     assert!(*calls.iter().max().unwrap() >= 4, "{calls:?}");
     let slow = CheckCall { reach: stage.silent, ..call };
     let run = check.check(slow).await;
-    assert_eq!(run.result.unwrap().code, "timed-out", "the target's failure, as ever");
+    assert_eq!(run.result.unwrap().code, "timed-out", "a timeout is still the target's failure");
 }
 
 pub async fn that_begins_otherwise_is_made_again(stage: &Stage) {
     let check = pure(stage).await;
     let call = call(answering(b"HTTP/1.1 204 No Content\r\n\r\n".to_vec()).await, "drifts");
     assert_eq!(asked(&check, &call).await, "1");
-    // it fetches where it connected before: the instance is gone, and a new one begins as the first did
+    // The guest fetches instead of connecting. Its instance is discarded, and the retry runs in a new one.
     assert_eq!(asked(&check, &call).await, "1");
-    assert_eq!(asked(&check, &call).await, "2: 204", "nothing is expected of it any more");
+    assert_eq!(asked(&check, &call).await, "2: 204", "the cache is disabled");
     let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
-    assert_eq!(info.counters.faults, [].into(), "it was no fault");
+    assert_eq!(info.counters.faults, [].into(), "a mismatch is not a fault");
 }

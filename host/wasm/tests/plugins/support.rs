@@ -1,4 +1,4 @@
-//! A host with a good plugin in it, a place to connect to, and short words for calls.
+//! Test support: a host with a well-behaved plugin, test servers and helpers for calls.
 
 use bytes::Bytes;
 use muster_wasm::{
@@ -11,13 +11,13 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-/// Wall time of a check, as in the defaults.
+/// Wall-clock limit of a check; the default value.
 pub const DEADLINE: Duration = Duration::from_millis(500);
 
-/// What a test plays with.
+/// A plugin host and a target for it.
 pub struct Stage {
     pub host: PluginHost,
-    /// accepts connections and holds them
+    /// Accepts connections and never responds.
     pub silent: SocketAddr,
 }
 
@@ -40,7 +40,7 @@ impl Stage {
         self.host.load(component(guest).await, manifest).await
     }
 
-    /// Loads a health check as `guest` and gives a handle to it.
+    /// Loads a health check under the name `guest` and returns its handle.
     pub async fn check(&self, guest: &str) -> HealthCheck {
         self.check_with(guest, |_| {}).await
     }
@@ -52,7 +52,7 @@ impl Stage {
         self.host.health_check("guest").unwrap()
     }
 
-    /// The good plugin still connects, and its own counters are clean.
+    /// Asserts that the well-behaved plugin still connects and has no faults.
     pub async fn still_serves(&self) {
         let good = self.host.health_check("good").unwrap();
         for _ in 0..3 {
@@ -66,7 +66,7 @@ impl Stage {
 
 pub async fn component(guest: &str) -> Bytes {
     let guest = guest.to_owned();
-    // the first one builds them all
+    // The first call builds all guests.
     tokio::task::spawn_blocking(move || muster_test_guests::component(&guest)).await.unwrap().into()
 }
 
@@ -100,12 +100,11 @@ pub async fn run(check: &HealthCheck, reach: SocketAddr, what: &str) -> CheckRun
     check.check(call(reach, what)).await
 }
 
-/// The verdict's message.
 pub fn said(result: Result<Verdict, PluginError>) -> String {
     result.unwrap_or_else(|error| panic!("{}: {error}", error.code())).message
 }
 
-/// The stable word of the error.
+/// Returns the error's stable code.
 pub fn code(result: &Result<Verdict, PluginError>) -> &'static str {
     match result {
         Ok(verdict) => panic!("a verdict: {verdict:?}"),
@@ -113,7 +112,7 @@ pub fn code(result: &Result<Verdict, PluginError>) -> &'static str {
     }
 }
 
-/// A server whose every connection is handled by `handle`, until the test's runtime ends.
+/// Starts a server that passes each connection to `handle`, until the test's runtime stops.
 pub async fn serve<F>(handle: impl Fn(TcpStream) -> F + Send + 'static) -> SocketAddr
 where
     F: Future<Output = ()> + Send + 'static,
@@ -128,21 +127,21 @@ where
     address
 }
 
-/// Holds every connection until the other side closes it.
+/// Starts a server that holds each connection until the client closes it.
 pub async fn silent() -> SocketAddr {
     serve(|mut stream| async move {
-        // what is sent is of no interest
+        // Discard the input.
         let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
     })
     .await
 }
 
-/// Sends zeros without end.
+/// Starts a server that sends zeros forever.
 pub async fn flood() -> SocketAddr {
     serve(|mut stream| async move { while stream.write_all(&[0; 1 << 14]).await.is_ok() {} }).await
 }
 
-/// Answers any request with these bytes and closes.
+/// Starts a server that responds to any request with these bytes and closes.
 pub async fn answering(answer: Vec<u8>) -> SocketAddr {
     let answer = Arc::new(answer);
     serve(move |mut stream| {
@@ -150,7 +149,7 @@ pub async fn answering(answer: Vec<u8>) -> SocketAddr {
         async move {
             let mut asked = [0; 4096];
             if stream.read(&mut asked).await.is_ok() {
-                // the client may have had enough before the end
+                // The client may close the connection early.
                 let _ = stream.write_all(&answer).await;
             }
         }
@@ -158,12 +157,12 @@ pub async fn answering(answer: Vec<u8>) -> SocketAddr {
     .await
 }
 
-/// A port that nobody listens on.
+/// Returns the address of a closed port.
 pub async fn closed() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
 }
 
-/// Resident memory of this process, in bytes.
+/// Returns the resident memory of this process.
 pub fn resident() -> u64 {
     let pages: u64 = std::fs::read_to_string("/proc/self/statm")
         .ok()

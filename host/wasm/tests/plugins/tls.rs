@@ -1,4 +1,4 @@
-//! TLS as plugins wish it, against servers with certificates of many kinds.
+//! Plugin TLS options, tested against servers with various certificates.
 
 use crate::support::*;
 use muster_wasm::{CheckCall, HealthCheck, LiveCall, Manifest, Settings};
@@ -16,13 +16,13 @@ use tokio_rustls::{
     },
 };
 
-/// Stands before the keys of these tests, as other text does in the files that people have.
+/// Precedes the keys in these tests, like the extra text in real PEM files.
 const MARKER: &str = "Marked-Secret";
 const RSA: &str = include_str!("tls/rsa-text.pem");
 const RSA_KEY: &str = include_str!("tls/rsa-pkcs1.key");
 const EC_BOTH: &str = include_str!("tls/ec-sec1-both.pem");
 
-/// Somebody who issues certificates.
+/// A certificate authority.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -37,7 +37,7 @@ impl Authority {
         self.0.pem()
     }
 
-    /// A certificate for these names and its key, as PEM.
+    /// Issues a certificate for `names`. Returns it and its key as PEM.
     fn issue(&self, names: &[&str], change: impl FnOnce(&mut CertificateParams)) -> [String; 2] {
         let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
         let mut params = CertificateParams::new(names).unwrap();
@@ -48,18 +48,17 @@ impl Authority {
     }
 }
 
-/// What a server is like.
+/// Configuration of a test server.
 #[derive(Default)]
 struct Server<'a> {
-    /// it wants a certificate of this authority
+    /// Requires a client certificate from this CA.
     clients: Option<&'a Authority>,
     protocols: &'a [&'a str],
-    /// and nothing newer
     is_old: bool,
 }
 
 impl Server<'_> {
-    /// Sends back what it hears; who asks for a page gets an empty one.
+    /// Starts an echo server. An HTTP request gets an empty page.
     async fn start(self, [certificate, key]: &[String; 2]) -> SocketAddr {
         let provider = Arc::new(ring::default_provider());
         let versions = if self.is_old { vec![&TLS12] } else { vec![&TLS12, &TLS13] };
@@ -120,24 +119,24 @@ pub async fn trusts_whom_it_is_told_to(stage: &Stage) {
     for what in ["echo name=muster.test ca", "echo ca"] {
         assert_eq!(ask(&check, server, what, &[("ca", &ca)]).await, ": ping", "{what}");
     }
-    // a bundle, as it comes from Windows
+    // A bundle with Windows line endings.
     let bundle = format!("{MARKER}\n{other}{ca}").replace('\n', "\r\n");
     assert_eq!(ask(&check, server, "echo ca", &[("ca", &bundle)]).await, ": ping");
     let unknown = ask(&check, server, "echo ca", &[]).await;
     assert!(
-        unknown.contains("no public authority; a private one belongs into the setting \"ca\""),
+        unknown.contains("not issued by a public CA; add a private CA to the setting \"ca\""),
         "{unknown}"
     );
-    // what was resumed for one authority is nothing to another one
+    // A session established under one CA is not resumed under another.
     let unknown = ask(&check, server, "echo ca", &[("ca", &other)]).await;
-    assert!(unknown.contains("issued by nobody in the setting \"ca\""), "{unknown}");
+    assert!(unknown.contains("not issued by a CA in the setting \"ca\""), "{unknown}");
     assert_eq!(ask(&check, server, "echo any-certificate", &[]).await, ": ping");
 
     let wrong = ask(&check, server, "echo name=other.test ca", &[("ca", &ca)]).await;
     assert!(wrong.contains("not for \"other.test\", but for muster.test, 127.0.0.1"), "{wrong}");
     assert_eq!(ask(&check, server, "echo name=other.test any-name ca", &[("ca", &ca)]).await, ": ping");
     let unknown = ask(&check, server, "echo any-name ca", &[("ca", &other)]).await;
-    assert!(unknown.contains("issued by nobody"), "any name is not any certificate: {unknown}");
+    assert!(unknown.contains("not issued by a CA in"), "any name is not any certificate: {unknown}");
 
     let expired = ours.issue(&["127.0.0.1"], |params| {
         params.not_before = date_time_ymd(2020, 1, 1);
@@ -167,29 +166,29 @@ pub async fn shows_a_certificate_that_it_never_sees(stage: &Stage) {
             assert_eq!(ask(&check, server, &what, &[("ca", &ca), ("certificate", &both)]).await, good);
             let none = ask(&check, server, &what, &[("ca", &ca)]).await;
             assert!(
-                none.contains("may want a client certificate") || none.contains("wants a client"),
+                none.contains("may require a client certificate") || none.contains("requires a client"),
                 "{none}"
             );
             assert!(none.contains("Tls") && none.contains("\"certificate\""), "{none}");
             let shown = [("ca", &*ca), ("certificate", &*foreign), ("key", &*its_key)];
             let refused = ask(&check, server, &what, &shown).await;
-            assert!(refused.contains("does not take the client certificate"), "{refused}");
+            assert!(refused.contains("rejected the client certificate"), "{refused}");
         }
     }
     let nobody = closed().await;
     let server = Server::default().start(&servers.issue(&["127.0.0.1"], |_| ())).await;
     for (secrets, wrong) in [
-        ([("certificate", &*own), ("key", &*its_key)], "key: is not the key of the certificate in"),
-        ([("certificate", &*own), ("key", &*own)], "key: holds no private key"),
+        ([("certificate", &*own), ("key", &*its_key)], "key: does not match the certificate in"),
+        ([("certificate", &*own), ("key", &*own)], "key: contains no private key"),
         (
             [("certificate", &*own), ("key", include_str!("tls/encrypted.key"))],
-            "key: holds a key with a passphrase",
+            "key: contains a key with a passphrase",
         ),
-        ([("certificate", &*key), ("key", &*key)], "certificate: holds no certificate"),
-        ([("ca", MARKER), ("key", "")], "ca: holds no certificate"),
-        ([("ca", &ca[..ca.len() / 2]), ("key", "")], "ca: holds a certificate that was cut"),
+        ([("certificate", &*key), ("key", &*key)], "certificate: contains no certificate"),
+        ([("ca", MARKER), ("key", "")], "ca: contains no certificate"),
+        ([("ca", &ca[..ca.len() / 2]), ("key", "")], "ca: contains a truncated or corrupt certificate"),
     ] {
-        // what is wrong here is no fault of the target, and nobody is dialled for it
+        // Invalid settings are not the target's fault, and nothing is dialled.
         for (reach, what) in [(server, "echo ca identity"), (nobody, "status ca identity")] {
             let told = ask(&check, reach, what, &secrets).await;
             assert!(told.starts_with(wrong) && !told.contains(MARKER), "{told}");
@@ -199,7 +198,7 @@ pub async fn shows_a_certificate_that_it_never_sees(stage: &Stage) {
 
 pub async fn takes_keys_and_certificates_as_people_have_them(stage: &Stage) {
     let check = stage.check("speaks_tls").await;
-    // signed by itself, and says that it is an authority's
+    // Self-signed and marked as a CA.
     let server = Server::default().start(&[RSA, RSA_KEY].map(str::to_owned)).await;
     assert_eq!(ask(&check, server, "echo name=muster.test ca", &[("ca", RSA)]).await, ": ping");
     let in_a_variable = RSA.replace('\n', "\\n");
@@ -230,7 +229,7 @@ pub async fn agrees_on_a_protocol(stage: &Stage) {
     }
     let server = Server { protocols: &["http/1.1"], ..Server::default() }.start(&own).await;
     let none = ask(&check, server, "echo any-certificate protocols=h2,h3", &[]).await;
-    assert!(none.contains("it speaks none of: h2, h3"), "{none}");
+    assert!(none.contains("supports none of these protocols: h2, h3"), "{none}");
     assert_eq!(ask(&check, server, "status any-certificate protocols=h2", &[]).await, "200");
 }
 
@@ -246,7 +245,7 @@ pub async fn gets_no_less_than_it_wishes(stage: &Stage) {
     assert!(told.contains("must begin with https://"), "{told}");
     for what in ["status", "echo"] {
         let told = ask(&check, place, what, &[]).await;
-        assert!(told.contains("it does not speak TLS here"), "{told}");
+        assert!(told.contains("does not use TLS on this port"), "{told}");
     }
 }
 
@@ -264,7 +263,7 @@ pub async fn is_begun_by_the_host_when_it_is_pure(stage: &Stage) {
         let refused = ask(&check, closed().await, "status ca", &[("ca", &ca)]).await;
         assert!(refused.contains("Refused"), "{refused}");
     }
-    // it waits in the handshake, and without an instance
+    // The host waits in the handshake, without an instance.
     let hung = CheckCall { deadline: DEADLINE, ..question(plain, "echo ca protocols=h2", &[("ca", &ca)]) };
     assert_eq!(check.check(hung).await.result.unwrap().code, "timed-out");
 }

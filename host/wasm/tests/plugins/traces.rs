@@ -1,11 +1,11 @@
-//! Calls that are recorded and made again from what was written down.
+//! Recording and replay of calls.
 
 use crate::support::*;
 use muster_wasm::{CheckCall, End, LiveCall, Settings, Step, Trace, Trial};
 use serde_json::json;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-/// The name that a guest goes by.
+/// Returns the plugin name under which a guest is loaded.
 fn name(guest: &str) -> &'static str {
     if guest == "well_behaved" { "good" } else { "guest" }
 }
@@ -18,7 +18,7 @@ async fn record(stage: &Stage, guest: &str, reach: SocketAddr, what: &str) -> Tr
     stage.host.record(name, LiveCall::Check(call(reach, what)), false).await.unwrap()
 }
 
-/// Through the text, as a file would bring it back.
+/// Replays after a round trip through the file format.
 async fn replay(stage: &Stage, trial: &Trial) -> Trial {
     let trace = Trace::parse(&trial.trace.to_text()).unwrap();
     assert_eq!(trace, trial.trace);
@@ -77,7 +77,7 @@ async fn a_call_that_broke_breaks_again() {
 
 #[tokio::test]
 async fn time_and_chance_come_from_the_tape() {
-    // its verdict holds the time of both clocks and a hash with a random seed
+    // Its verdict contains both clocks and a randomly seeded hash.
     let trial = does_the_same_again("watches_clocks", async |_| closed().await, "").await;
     assert!(calls(&trial.trace).contains(&"wasi.wall-clock"), "{:?}", calls(&trial.trace));
 }
@@ -141,7 +141,7 @@ async fn trials_are_not_counted_and_cause_no_quarantine() {
     assert_eq!(said(run(&check, stage.silent, "nothing").await.result), "");
 }
 
-/// `tells_secrets` shows its password in the verdict, in the log or on standard error, or sends it.
+/// `tells_secrets` leaks its password in the verdict, the log or standard error, or sends it.
 pub async fn no_secret_is_in_a_trace(stage: &Stage) {
     stage.check("tells_secrets").await;
     for (what, shown) in [("", true), ("log", true), ("stderr", true), ("quiet", false)] {
@@ -149,7 +149,7 @@ pub async fn no_secret_is_in_a_trace(stage: &Stage) {
         settings.insert("what".into(), what.into());
         let echo = serve(|mut stream| async move {
             let (mut reader, mut writer) = stream.split();
-            // the guest goes away when it likes
+            // The guest may disconnect at any time.
             let _ = tokio::io::copy(&mut reader, &mut writer).await;
         })
         .await;
@@ -163,7 +163,7 @@ pub async fn no_secret_is_in_a_trace(stage: &Stage) {
             let sent: Vec<&Step> =
                 trial.trace.steps.iter().filter(|step| step.call == "dial.write").collect();
             assert_eq!(sent[0].input["bytes"], json!({"withheld": true}));
-            assert!(text.contains("*************"), "what came back is struck out: {text}");
+            assert!(text.contains("*************"), "the echo is redacted: {text}");
             let again = stage.host.replay("guest", &trial.trace).await.unwrap();
             assert_eq!(again.diverged, None);
         }
@@ -178,5 +178,5 @@ async fn a_plugin_with_sockets_of_its_own_is_not_recorded() {
     assert!(error.to_string().contains("wasi-sockets"), "{error}");
     let error =
         stage.host.record("nobody", LiveCall::Check(call(stage.silent, "")), false).await.unwrap_err();
-    assert_eq!(error.to_string(), "no health-check is called \"nobody\"");
+    assert_eq!(error.to_string(), "no health-check named \"nobody\" is loaded");
 }

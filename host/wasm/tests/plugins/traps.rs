@@ -1,5 +1,5 @@
-//! The ten traps that were found while wasmtime was measured, each with the test that would find it again.
-//! `host/wasm/README.md` tells them in full.
+//! Regression tests for ten wasmtime pitfalls found during benchmarking. `host/wasm/README.md` describes them
+//! in full.
 
 use crate::support::*;
 use muster_wasm::{
@@ -22,7 +22,7 @@ use tokio_rustls::{
     },
 };
 
-/// A plain yield only puts the guest's task at the end of the queue: timers and sockets starve.
+/// A plain yield only requeues the guest's task, which starves timers and sockets.
 #[tokio::test]
 async fn trap_1_a_looping_guest_does_not_starve_the_others_on_one_thread() {
     let stage = Stage::with(HostOptions { guest_threads: 1, ..options() }).await;
@@ -42,14 +42,14 @@ async fn trap_1_a_looping_guest_does_not_starve_the_others_on_one_thread() {
     }
     assert_eq!(code(&loops.await.unwrap().result), "plugin.cpu");
     took.sort();
-    // with the plain yield it was one check in 260 ms
+    // With a plain yield, one check completed in 260 ms.
     assert!(took.len() >= 20, "only {} other checks ended meanwhile", took.len());
     let median = took[took.len() / 2];
     assert!(median < Duration::from_millis(50), "half of the others took more than {median:?}");
     stage.still_serves().await;
 }
 
-/// `connect` asks about the implicit bind first; a check that allows only the target denies everything.
+/// `connect` checks the implicit bind first, so a policy that allows only the target denies everything.
 #[tokio::test]
 async fn trap_2_a_granted_socket_can_connect_although_it_is_bound_first() {
     let stage = Stage::new().await;
@@ -60,8 +60,8 @@ async fn trap_2_a_granted_socket_can_connect_although_it_is_bound_first() {
     stage.still_serves().await;
 }
 
-/// Without PAGEMAP_SCAN a fresh instance of a Rust guest costs 17-26 us instead of 7, because its dirty stack lies
-/// beyond the kept pages. What counts here: a used slot is clean. The benchmark measures the cost.
+/// Without PAGEMAP_SCAN a fresh Rust instance costs 17-26 us instead of 7, because its dirty stack lies
+/// beyond the resident pages. This test checks that a reused slot is clean; the benchmark measures the cost.
 #[tokio::test]
 async fn trap_3_a_fresh_instance_is_clean() {
     let stage = Stage::new().await;
@@ -73,7 +73,7 @@ async fn trap_3_a_fresh_instance_is_clean() {
     stage.still_serves().await;
 }
 
-/// The number of mappings bounds live instances: 2 a slot and 4 an instance, of 65,530.
+/// The limit of 65,530 mappings caps live instances: a slot needs 2 and an instance 4.
 #[tokio::test]
 async fn trap_4_the_pool_stays_below_the_kernels_bound_on_mappings() {
     let too_many =
@@ -95,12 +95,12 @@ async fn trap_4_the_pool_stays_below_the_kernels_bound_on_mappings() {
     for call in calls {
         assert_eq!(call.await.unwrap().result.unwrap().code, "timed-out");
     }
-    // other tests of this process add to it: the bound is generous, yet far from what 4,096 would not survive
+    // Other tests in this process add mappings, so the limit is generous but still safe for 4,096 instances.
     assert!(live < 200 * 12, "{live} mappings for 200 instances");
     stage.still_serves().await;
 }
 
-/// After a trap, a kill or a dropped call the store says "cannot enter component instance".
+/// After a trap, an abort or a dropped call, the store fails with "cannot enter component instance".
 #[tokio::test]
 async fn trap_5_an_instance_that_broke_is_never_used_again() {
     let stage = Stage::new().await;
@@ -117,14 +117,14 @@ async fn trap_5_an_instance_that_broke_is_never_used_again() {
     stage.still_serves().await;
 }
 
-/// The epoch deadline of a reused store lies in the past: each call must set its own.
+/// A reused store's epoch deadline is in the past, so each call must set its own.
 #[tokio::test]
 async fn trap_6_an_instance_that_was_idle_for_long_is_not_ended_at_once() {
     let stage = Stage::new().await;
     let check = stage
         .check_with("counts_calls", |manifest| manifest.limits.cpu = Some(Duration::from_millis(2)))
         .await;
-    // keeps the epochs going while the other instance is idle
+    // Keeps the epoch advancing while the other instance is idle.
     let sleeping = stage.host.health_check("good").unwrap();
     for n in 1..=5 {
         assert_eq!(said(run(&check, stage.silent, "").await.result), format!("{n} from public"));
@@ -135,7 +135,7 @@ async fn trap_6_an_instance_that_was_idle_for_long_is_not_ended_at_once() {
     }
 }
 
-/// QuickJS wants a number where the ABI says 64 bits; `from` is a word of WIT.
+/// QuickJS expects a number where the ABI has 64 bits, and `from` is a WIT keyword.
 #[test]
 fn trap_7_the_interfaces_have_no_64_bit_integers() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.4");
@@ -152,7 +152,7 @@ fn trap_7_the_interfaces_have_no_64_bit_integers() {
     assert!(looked_at > 200, "there were only {looked_at} words");
 }
 
-/// With the asynchronous component model one instance would serve many calls, and one trap would end them all.
+/// With the async component model, one instance would serve many calls and one trap would abort them all.
 #[tokio::test]
 async fn trap_8_a_trap_ends_one_call_and_no_other() {
     let manifest = include_str!("../../../../Cargo.toml");
@@ -189,12 +189,12 @@ async fn trap_8_a_trap_ends_one_call_and_no_other() {
     stage.still_serves().await;
 }
 
-/// A TLS echo server with a certificate that nobody trusts.
+/// Starts a TLS echo server with an untrusted certificate.
 pub async fn tls_echo() -> std::net::SocketAddr {
     tls_echo_as(include_bytes!("tls/cert.pem")).await
 }
 
-/// The same with another certificate for its key, whatever rustls thinks of it.
+/// Like `tls_echo`, with another certificate for the same key, even one that rustls considers invalid.
 pub async fn tls_echo_as(certificate: &[u8]) -> std::net::SocketAddr {
     let certificate = CertificateDer::from_pem_slice(certificate).unwrap();
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("tls/key.pem")).unwrap();
@@ -221,7 +221,7 @@ pub async fn tls_echo_as(certificate: &[u8]) -> std::net::SocketAddr {
     .await
 }
 
-/// Host functions run on the guest's own fiber, above whatever the guest has put on it.
+/// Host functions run on the guest's fiber, on top of the guest's own stack.
 #[tokio::test]
 async fn trap_9_a_tls_handshake_fits_although_the_guest_is_deep_in_its_stack() {
     let stage = Stage::new().await;
@@ -234,8 +234,8 @@ async fn trap_9_a_tls_handshake_fits_although_the_guest_is_deep_in_its_stack() {
     stage.still_serves().await;
 }
 
-/// The compiler would use every core: it compiles on one thread, one component after the other, and never on the
-/// caller's or the guests' own threads.
+/// The compiler would use every core. Components are compiled one at a time on one thread, never on the
+/// caller's or the guests' threads.
 #[tokio::test]
 async fn trap_10_compiling_holds_up_nobody() {
     let stage = Stage::with(HostOptions { guest_threads: 1, ..options() }).await;

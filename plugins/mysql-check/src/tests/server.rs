@@ -1,6 +1,6 @@
-//! The packets of a server, written out by hand so that they share no mistake with the client.
+//! Server packets, encoded by hand so that they share no bugs with the client.
 
-/// With [`NONCE`], the pair that MySQL's own client gives [`NATIVE_PROOF`] and [`SHA2_PROOF`] for.
+/// MySQL's own client computes [`NATIVE_PROOF`] and [`SHA2_PROOF`] from this password and [`NONCE`].
 pub(super) const PASSWORD: &str = "G!ider27";
 pub(super) const NONCE: &[u8] = b"NR3HP:qIYa_9=db?Sd{`";
 pub(super) const NATIVE_PROOF: &[u8] =
@@ -12,7 +12,7 @@ pub(super) const SSL: u32 = 0x0800;
 /// Long password, long flag, 4.1, transactions, secure connection, multi results, plugin auth, length-encoded.
 pub(super) const CAPABILITIES: u32 = 0x1 | 0x4 | 0x200 | 0x2000 | 0x8000 | 0x2_0000 | 0x8_0000 | 0x20_0000;
 
-/// The goodbye, a whole packet.
+/// A complete `COM_QUIT` packet.
 pub(super) const QUIT: [u8; 5] = [1, 0, 0, 0, 1];
 
 pub(super) fn packet(sequence: u8, payload: &[u8]) -> Vec<u8> {
@@ -24,7 +24,7 @@ pub(super) fn greeting(version: &str, plugin: &str, capabilities: u32) -> Vec<u8
     greeting_with(NONCE, version, plugin, capabilities)
 }
 
-/// With a challenge that must not be used, since another follows.
+/// Returns a greeting whose challenge an authentication switch will replace.
 pub(super) fn other_greeting(version: &str, plugin: &str, capabilities: u32) -> Vec<u8> {
     greeting_with(&[b'z'; 20], version, plugin, capabilities)
 }
@@ -35,7 +35,7 @@ fn greeting_with(nonce: &[u8], version: &str, plugin: &str, capabilities: u32) -
         &[10],
         version.as_bytes(),
         &[0],
-        &[7, 0, 0, 0], // connection
+        &[7, 0, 0, 0], // connection id
         &nonce[..8],
         &[0],
         &bits[..2],
@@ -59,7 +59,7 @@ pub(super) fn error(sequence: u8, code: u16, message: &str) -> Vec<u8> {
     packet(sequence, &[&[0xff], &code.to_le_bytes()[..], b"#28000", message.as_bytes()].concat())
 }
 
-/// Two columns and these rows.
+/// Returns a result set with two columns.
 pub(super) fn result(rows: &[[&str; 2]]) -> Vec<u8> {
     let end = [0xfe, 0, 0, 2, 0];
     let mut payloads = vec![vec![2], column("Variable_name"), column("Value"), end.to_vec()];
@@ -81,13 +81,13 @@ fn text(text: &str) -> Vec<u8> {
     }
 }
 
-/// What asks for TLS, a whole packet.
+/// Returns a complete `SSLRequest` packet.
 pub(super) fn ssl_request(capabilities: u32) -> Vec<u8> {
     let head = [&capabilities.to_le_bytes()[..], &(1_u32 << 20).to_le_bytes(), &[45], &[0; 23]];
     packet(1, &head.concat())
 }
 
-/// The client's login packet, taken apart.
+/// The client's parsed handshake response.
 pub(super) struct Login {
     pub(super) capabilities: u32,
     pub(super) character_set: u8,

@@ -1,36 +1,36 @@
-//! `{{name}}`: an instance is healthy when it answers a line with the expected word.
+//! `{{name}}`: an instance is healthy if its response to a line starts with the expected text.
 
 use muster_sdk::health_check::*;
 
-/// Sends a line and looks for a word in the answer.
+/// Sends a line and checks the response.
 pub struct {{type}};
 
 impl HealthCheck for {{type}} {
     fn describe() -> Descriptor {
-        Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "answers a line with the expected word")
+        Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "responds to a line with the expected text")
             .setting(Setting::text("send", "the line to send").default("PING"))
-            .setting(Setting::text("expect", "the word that a good answer begins with").default("+PONG"))
+            .setting(Setting::text("expect", "expected prefix of the response").default("+PONG"))
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         if settings.text("expect").is_empty() {
-            return vec![Problem::new("expect", "must not be empty: every answer would be good")];
+            return vec![Problem::new("expect", "must not be empty, because every response would match")];
         }
         Vec::new()
     }
 
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
-        match ask(settings, net) {
-            Ok(answer) if answer.starts_with(settings.text("expect").as_bytes()) => Ok(Verdict::passed()),
-            Ok(_) => Ok(Verdict::failed("{{name}}.answer", "the answer is another one")),
-            // refused, timed out, denied ...: each has its own outcome
+        match exchange(settings, net) {
+            Ok(response) if response.starts_with(settings.text("expect").as_bytes()) => Ok(Verdict::passed()),
+            Ok(_) => Ok(Verdict::failed("{{name}}.answer", "unexpected response")),
+            // Maps refused, timed out, denied and other errors to their standard outcomes.
             Err(error) => Ok(error.verdict("{{name}}")),
         }
     }
 }
 
-/// The first line of the answer.
-fn ask(settings: &Settings, net: &impl Net) -> Result<Vec<u8>, DialError> {
+/// Sends the line and returns the first line of the response.
+fn exchange(settings: &Settings, net: &impl Net) -> Result<Vec<u8>, DialError> {
     let mut connection = net.connect(None)?;
     connection.write_all(format!("{}\r\n", settings.text("send")).as_bytes())?;
     let mut line = Vec::new();
@@ -57,13 +57,13 @@ mod tests {
     }
 
     #[test]
-    fn the_expected_word_passes_also_in_pieces() {
+    fn expected_response_passes_when_split_across_reads() {
         let net = FakeNet::new().accepts(Script::new().expect(*b"PING\r\n").send(*b"+PO").send(*b"NG\r\n"));
         assert_eq!(check(&net).outcome, Outcome::Passed);
     }
 
     #[test]
-    fn another_answer_or_none_fails() {
+    fn unexpected_or_missing_response_fails() {
         let other = FakeNet::new().accepts(Script::new().send(*b"-ERR\r\n"));
         assert_eq!(check(&other).code, "{{name}}.answer");
         assert_eq!(check(&FakeNet::new().accepts(Script::new())).outcome, Outcome::Failed);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_node_does_not_allow_says_nothing_of_the_target() {
+    fn denied_connection_is_inconclusive() {
         assert_eq!(check(&FakeNet::new().fails(DialError::Denied)).outcome, Outcome::Inconclusive);
     }
 }

@@ -1,16 +1,16 @@
-//! `{{name}}`: the members are what a URL answers, one a line.
+//! `{{name}}`: fetches the member list from a URL, one member per line.
 
 use muster_sdk::member_lookup::*;
 use muster_sdk::nacos;
 
-/// Asks the URL in the setting `url`.
+/// Polls the URL in the setting `url`.
 pub struct {{type}};
 
 impl MemberLookup for {{type}} {
     fn describe() -> Descriptor {
-        Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "the members that a URL answers, one a line")
-            .setting(Setting::text("url", "who is asked, http:// or https://").required())
-            .setting(Setting::integer("interval", 1000, 3_600_000, "milliseconds between two questions").default("5000"))
+        Descriptor::new("{{name}}", env!("CARGO_PKG_VERSION"), "fetches members from a URL, one per line")
+            .setting(Setting::text("url", "URL of the member list, http:// or https://").required())
+            .setting(Setting::integer("interval", 1000, 3_600_000, "polling interval in milliseconds").default("5000"))
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
@@ -28,18 +28,18 @@ impl MemberLookup for {{type}} {
         sources: &impl Sources,
     ) -> Result<Answer, Fault> {
         let next = settings.millis("interval")?.unwrap_or(Duration::from_secs(5));
-        let answer = sources.fetch("url", &Request::get("")).map_err(|error| Fault::internal(error.reason()))?;
-        if answer.status != 200 {
-            // an error page is no list: the node keeps the members that it has
-            return Err(Fault::internal(format!("status {}", answer.status)));
+        let response = sources.fetch("url", &Request::get("")).map_err(|error| Fault::internal(error.reason()))?;
+        if response.status != 200 {
+            // On a fault, the node keeps its current members.
+            return Err(Fault::internal(format!("status {}", response.status)));
         }
-        if answer.cut {
+        if response.cut {
             return Err(Fault::internal("the list is too long"));
         }
-        if !answer.body.is_empty() && cookie == Some(&answer.body) {
+        if !response.body.is_empty() && cookie == Some(&response.body) {
             return Ok(Answer::same(next));
         }
-        let text = String::from_utf8(answer.body).map_err(|_| Fault::internal("the list is not UTF-8"))?;
+        let text = String::from_utf8(response.body).map_err(|_| Fault::internal("the list is not UTF-8"))?;
         let members = nacos::members(&text).map_err(|bad| Fault::internal(bad.to_string()))?;
         if members.is_empty() {
             return Err(Fault::internal("the list is empty"));
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_is_read_once_and_then_known() {
+    fn identical_list_is_reported_as_unchanged() {
         let sources = FakeSources::new().responds(200, "10.0.0.1:8848\n10.0.0.2:8848\n");
         let Ok(Answer::Changed(first)) = find(&sources, None) else { panic!("no list") };
         assert_eq!(first.members.len(), 2);
@@ -72,10 +72,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_list_is_a_fault_and_never_an_empty_list() {
+    fn invalid_or_empty_response_is_a_fault() {
         for (status, body) in [(500, "10.0.0.1"), (200, ""), (200, "<html>no list</html>")] {
             assert!(find(&FakeSources::new().responds(status, body), None).is_err(), "{status} {body:?}");
         }
-        assert!(find(&FakeSources::new(), None).is_err(), "nothing answers");
+        assert!(find(&FakeSources::new(), None).is_err(), "no response");
     }
 }

@@ -1,4 +1,5 @@
-//! `{{name}}`: subscribers get the instances of their own zone, and all when none is healthy there.
+//! `{{name}}`: sends subscribers the instances in their own zone, or all instances if none of those is
+//! healthy.
 
 use muster_sdk::push_filter::*;
 
@@ -20,20 +21,20 @@ impl PushFilter for {{type}} {
 
     fn select(
         _: &Service,
-        who: &impl Subscriber,
-        among: &impl View,
+        subscriber: &impl Subscriber,
+        instances: &impl View,
         settings: &Settings,
     ) -> Result<Selection, Fault> {
         let key = settings.text("key");
-        let Some(zone) = who.label(key) else { return Ok(Selection::All) };
-        // one column costs about a nanosecond an instance
-        let zones = among.metadata(key);
+        let Some(zone) = subscriber.label(key) else { return Ok(Selection::All) };
+        // Reading a column costs about 1 ns per instance.
+        let zones = instances.metadata(key);
         let Some(code) = zones.code(&zone) else { return Ok(Selection::All) };
-        let states = among.states();
+        let states = instances.states();
         let mut near = Vec::new();
         let mut healthy = false;
-        for ((index, &its), &state) in (0_u32..).zip(&zones.codes).zip(&states) {
-            if its == code {
+        for ((index, &zone_code), &state) in (0_u32..).zip(&zones.codes).zip(&states) {
+            if zone_code == code {
                 near.push(index);
                 healthy |= state & (HEALTHY | ENABLED) == HEALTHY | ENABLED;
             }
@@ -51,8 +52,8 @@ mod tests {
 
     fn select(labels: &[(&str, &str)], rows: Vec<Row>) -> Selection {
         let settings = Settings::with_defaults(&{{type}}::describe(), &[]);
-        let who = FakeSubscriber::with(labels);
-        {{type}}::select(&Service::named("web"), &who, &FakeView::new(rows), &settings).unwrap()
+        let subscriber = FakeSubscriber::with(labels);
+        {{type}}::select(&Service::named("web"), &subscriber, &FakeView::new(rows), &settings).unwrap()
     }
 
     fn rows() -> Vec<Row> {
@@ -66,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_nowhere_gets_all_and_so_does_who_would_get_no_healthy_one() {
+    fn selects_all_without_a_healthy_instance_in_the_zone() {
         assert!(matches!(select(&[], rows()), Selection::All));
         assert!(matches!(select(&[("zone", "c")], rows()), Selection::All));
         let mut rows = rows();

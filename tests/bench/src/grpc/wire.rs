@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Bytes received after which the window of the connection is opened again.
+/// Number of received bytes after which a connection-level `WINDOW_UPDATE` is sent.
 const REOPEN: u32 = 1 << 30;
 /// The receive window: the maximum.
 const WINDOW: u32 = (1 << 31) - 1;

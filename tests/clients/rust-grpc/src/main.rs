@@ -127,7 +127,7 @@ impl Driver {
     }
 }
 
-/// The version in the lock file that this program was built with.
+/// Returns the SDK version from this program's lock file.
 fn version() -> &'static str {
     let lock = include_str!("../Cargo.lock");
     let entry = lock.split("[[package]]").find(|entry| entry.contains("name = \"nacos-sdk\""));

@@ -1,4 +1,4 @@
-//! Configurations that are published and followed while something is done to a cluster.
+//! Configuration publishers and listeners that run during a drill.
 
 use super::load::Load;
 use muster_tests::wait::{hold, pause};
@@ -8,14 +8,14 @@ use std::thread::Scope;
 use std::time::Duration;
 
 const PATH: &str = "/nacos/v1/cs/configs";
-/// Between two publications, and two tries.
+/// Delay between publications and between retries.
 const PACE: Duration = Duration::from_millis(100);
-/// For an election, and for a client that looks for another node.
+/// Allows for an election and a client failover.
 const SETTLED: Duration = Duration::from_secs(60);
-/// The last text of each.
+/// The last content published to each configuration.
 const END: &str = "end";
 
-/// One configuration for each node: who publishes it asks that node, and who follows it the next one.
+/// One configuration per node, published through that node and listened to at the next.
 pub(super) struct Configs {
     nodes: Vec<Http>,
     ids: Vec<String>,
@@ -29,7 +29,7 @@ impl Configs {
         Self { nodes, ids, acknowledged }
     }
 
-    /// Publishes and follows until `load` is over, and then once more.
+    /// Publishes and listens until `load` stops, then publishes the final content.
     pub(super) fn start<'scope, 'env>(&'scope self, scope: &'scope Scope<'scope, 'env>, load: &'scope Load) {
         for at in 0..self.ids.len() {
             scope.spawn(move || self.publish_all(at, load));
@@ -61,7 +61,7 @@ impl Configs {
         });
     }
 
-    /// As a client of 1.x does it, which asks another node when its own is away.
+    /// Listens like a 1.x client, failing over to the next node.
     fn follow(&self, at: usize, load: &Load) {
         let (mut node, mut known) = (at + 1, String::new());
         while !load.is_over() || known != END {
@@ -76,7 +76,8 @@ impl Configs {
         }
     }
 
-    /// What there is now; when that is not the last text, after it has changed. None when the node does not answer.
+    /// Returns the current content. Unless it is final, first long-polls for a change. Returns `None` if the
+    /// node is unavailable.
     fn next(&self, at: usize, node: &Http) -> Option<String> {
         let id = &self.ids[at];
         let found = node.try_send(&Request::new("GET", format!("{PATH}?dataId={id}&group=G"))).ok()?;
@@ -94,7 +95,7 @@ impl Configs {
         Some(found.body)
     }
 
-    /// Every node has the last text, and the past has all that was acknowledged.
+    /// Asserts that every node has the final content and all acknowledged publications in its history.
     #[track_caller]
     pub(super) fn are_as_acknowledged(&self, cluster: &Cluster) {
         for (id, acknowledged) in self.ids.iter().zip(&self.acknowledged) {

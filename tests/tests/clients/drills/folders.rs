@@ -1,4 +1,4 @@
-//! What happens to the folders that nodes keep their data in: replaced, deleted, copied, set back, full.
+//! Data directory drills: replaced, deleted, cloned, rolled back and full.
 
 use super::drill;
 use super::load::{Load, meanwhile};
@@ -8,11 +8,11 @@ use muster_tests::wait::hold;
 use muster_tests::{Clock, Cluster, Http, Node, eventually, never};
 use std::time::Duration;
 
-/// What others write while a node is away: enough that it takes a moment to get it.
+/// Writes made while a node is down; enough that catching up takes a moment.
 const MUCH: usize = 500;
-/// How long a node that is refused is watched: it must not change its mind.
+/// How long a rejected node must stay unready.
 const WATCHED: Duration = Duration::from_secs(2);
-/// Bytes that a file may still grow by on a disk that counts as full: fewer than nodes keep free.
+/// Free bytes on a simulated full disk; less than the reserve that nodes keep.
 const LITTLE: u64 = 32 << 20;
 
 fn three() -> Cluster {
@@ -33,7 +33,8 @@ pub(super) fn is_ready(node: &Http) -> bool {
     node.get("/nacos/v1/console/health/readiness").status == 200
 }
 
-/// Starts a node whose folder is gone: it takes its old place, while the others count three voters all the time.
+/// Restarts a node without its data. It must take its old place, with the others reporting three voters
+/// throughout.
 #[track_caller]
 fn comes_back_empty(cluster: &mut Cluster, load: &Load, node: usize) {
     let others: Vec<Http> = cluster.all().map(Node::http).collect();
@@ -46,7 +47,7 @@ fn comes_back_empty(cluster: &mut Cluster, load: &Load, node: usize) {
     leader(cluster, 3);
 }
 
-/// It says why in its log, and is not ready.
+/// Asserts that the node logs `reason` and stays unready.
 #[track_caller]
 fn is_refused(node: &Node, why: &str) {
     eventually(SOON, || {
@@ -87,7 +88,7 @@ fn the_folder_of_a_running_node_is_deleted() {
     });
 }
 
-/// With an old folder, and with an empty one. What it lists from its first moment on has all that the others had when it was
+/// With stale data and with none, every list that the node serves includes all that the others had when it
 /// started.
 #[test]
 fn a_node_that_missed_much_shows_no_list_without_it() {
@@ -127,7 +128,7 @@ fn copied(what: &str, whose: impl FnOnce(usize) -> usize) {
         load.writes(cluster, 50);
         load.converges(cluster);
         load.event();
-        // the load writes to the copy, too, and reads from it
+        // The load also writes to and reads from the clone.
         load.watching(3, || {
             let copy = Node::over(cluster.invite(3), |data| copy_folder(copy.path(), data));
             is_refused(&copy, "a copy");
@@ -139,8 +140,8 @@ fn copied(what: &str, whose: impl FnOnce(usize) -> usize) {
     });
 }
 
-/// The folder is one of before the node's last start. Whoever has seen that start refuses it, though a majority is
-/// missing without it.
+/// The data predates the node's last start. A member that saw that start rejects the node, even at the cost
+/// of the quorum.
 #[test]
 fn a_folder_is_set_back() {
     drill("set a folder back", three(), &[], |cluster, load| {

@@ -1,4 +1,4 @@
-//! What happens to the lines between nodes: cut in the middle of a write, slow, and with somebody else at the other end.
+//! Network drills: links that are cut during a write, are slow, or lead to an unauthenticated node.
 
 use super::drill;
 use super::folders::is_ready;
@@ -8,12 +8,12 @@ use muster_tests::{Cluster, Node, Request, eventually, name, never};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Bytes of one large write: an entry of the log of its own.
+/// Size of a write that gets its own log entry.
 const LARGE: usize = 250_000;
-/// Bytes a second that no longer carry many large entries between two signs of life.
+/// Bytes per second at which only a few large entries fit between two heartbeats.
 const SLOW: u64 = 10_000_000;
 
-/// Three nodes that take large instances.
+/// Starts three nodes that accept large instances.
 fn three(snapshot_after: &str) -> Cluster {
     let cluster = Cluster::start_with(3, |config| {
         config.set("naming", "param-check", "false").set("raft", "snapshot-after", snapshot_after)
@@ -22,7 +22,7 @@ fn three(snapshot_after: &str) -> Cluster {
     cluster
 }
 
-/// Writes the same instance again, with other metadata: only the log grows.
+/// Rewrites one instance with new metadata, so that only the log grows.
 fn write_large(node: &Node, service: &str, number: usize) -> Result<(), String> {
     let instance = format!("serviceName={service}&ip=127.0.0.9&port=1&ephemeral=false");
     let metadata = format!("{number}%3D{}", "x".repeat(LARGE));
@@ -37,8 +37,8 @@ fn raft(node: &Node, field: &str) -> u64 {
     status[field].as_u64().unwrap_or_default()
 }
 
-/// When it is back it is sent a snapshot, because the others have dropped the log that it lacks: what it was about to write
-/// when it was cut off gets no answer from that, and must not hold up what it writes when it leads again.
+/// The old leader rejoins by snapshot, because the others have purged the log that it lacks. Its pending
+/// write gets no response from that, and must not block its writes when it leads again.
 #[test]
 fn a_leader_that_was_cut_off_in_a_write_leads_again() {
     drill("cut the leader off and let it lead again", three("100"), &[], |cluster, load| {
@@ -92,8 +92,8 @@ fn a_member_behind_a_slow_line_catches_up() {
     });
 }
 
-/// Others go between its pieces. Most of what they wait is the one disk that all three write to: 1.0 to 2.2 s with nodes that
-/// are built unoptimised, and up to 4 s on slow cores.
+/// Other writes interleave with the chunks. Their latency is mostly due to the disk that all three nodes
+/// share: 1.0 to 2.2 s in debug builds, up to 4 s on slow cores.
 #[test]
 fn a_long_text_holds_up_no_other_write() {
     drill("publish 10 MB behind lines of 10 MB a second", three("10000"), &[], |cluster, load| {
@@ -120,7 +120,7 @@ fn a_node_with_another_secret_is_kept_out() {
     drill("start a node with another secret", cluster, &[], |cluster, load| {
         load.event();
         let config = cluster.invite(3).text("cluster", "secret", "Marked-Secret of others");
-        // the load writes to it, too, and reads from it
+        // The load also writes to and reads from this node.
         let stranger = Node::with(config);
         never(Duration::from_secs(3), || hold(!is_ready(&stranger), || "it is ready".to_owned()));
         let list = format!("/nacos/v1/ns/instance/list?serviceName={}", name("db"));

@@ -1,4 +1,4 @@
-//! Clients that go on while something is done to a cluster, and what they notice.
+//! Client load that runs during a drill and records what clients observe.
 
 use muster_tests::client::{Change, Client};
 use muster_tests::seen::{hosts, ports};
@@ -13,22 +13,22 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::Scope;
 use std::time::Duration;
 
-/// For a start, an election, and clients that reconnect with growing pauses.
+/// Allows for a start, an election, and clients that reconnect with backoff.
 const SETTLED: Duration = Duration::from_secs(60);
-/// Between two requests of one client: enough load to notice something, and room for the rest of the machine.
+/// Delay between requests of one client: enough load to detect faults without saturating the machine.
 const PACE: Duration = Duration::from_millis(100);
-/// Writes that have to go through before something else happens.
+/// Writes that must succeed before the next step.
 const SOME: usize = 5;
-/// Who write at each node when there is to be much.
+/// Concurrent writers per node for bulk writes.
 const WRITERS: usize = 8;
 
-/// A service with one instance that is there all the time.
+/// A service with one instance that stays registered throughout.
 pub(super) struct Stable {
     pub(super) service: String,
     pub(super) ip: String,
 }
 
-/// What an SDK wrote: a service with one instance, or one whose instance it took out again.
+/// An instance that an SDK registered and possibly deregistered.
 #[derive(Clone)]
 struct Written {
     service: String,
@@ -41,7 +41,7 @@ pub(super) struct Load {
     clock: Clock,
     over: AtomicBool,
     pub(super) stable: Vec<Stable>,
-    /// the service of the durable writes, whose ports are numbers
+    /// service for durable writes, which use the port as a sequence number
     durable: String,
     ip: String,
     next: AtomicU64,
@@ -49,18 +49,18 @@ pub(super) struct Load {
     written: Mutex<Vec<Written>>,
     lists: AtomicU64,
     wrong: Mutex<Vec<String>>,
-    /// durable writes that all nodes had at some time, so that no list may lack them from then on
+    /// durable writes that reached all nodes, and so must be in every later list
     settled: Mutex<Vec<u64>>,
     seen: Mutex<Seen>,
 }
 
 #[derive(Default)]
 struct Seen {
-    /// when a durable write was acknowledged last; none before the first
+    /// time of the last acknowledged durable write
     last: Option<Duration>,
-    /// the longest time between two acknowledged durable writes
+    /// The longest time between two acknowledged durable writes.
     silence: Duration,
-    /// the longest time until all nodes were equal again
+    /// the longest time that the nodes took to converge
     convergence: Duration,
     events: usize,
     lost: usize,
@@ -74,7 +74,7 @@ impl Drop for Over<'_> {
     }
 }
 
-/// Does `look` again and again for as long as `work` takes.
+/// Calls `poll` repeatedly while `work` runs.
 pub(super) fn meanwhile<T>(look: impl Fn() + Sync, work: impl FnOnce() -> T) -> T {
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -117,12 +117,12 @@ impl Load {
         self.over.load(Ordering::Relaxed)
     }
 
-    /// Ends the load when it is dropped.
+    /// Returns a guard that stops the load on drop.
     pub(super) fn over(&self) -> Over<'_> {
         Over(&self.over)
     }
 
-    /// At every node somebody who writes durably, and one who reads; each of `clients` writes what is ephemeral.
+    /// Starts a durable writer and a reader per node, and an ephemeral writer per client.
     pub(super) fn start<'scope, 'env>(
         &'scope self,
         scope: &'scope Scope<'scope, 'env>,
@@ -144,7 +144,7 @@ impl Load {
         }
     }
 
-    /// Whether it was acknowledged.
+    /// Makes one durable write and returns whether it was acknowledged.
     fn write(&self, node: &Http) -> bool {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let target = format!(
@@ -164,7 +164,7 @@ impl Load {
         done
     }
 
-    /// So many more durable writes, through all nodes that run.
+    /// Makes `count` durable writes through all running nodes.
     #[track_caller]
     pub(super) fn writes(&self, cluster: &Cluster, count: usize) {
         let left = AtomicUsize::new(count);
@@ -185,7 +185,7 @@ impl Load {
         assert!(clock.elapsed() < SETTLED, "{count} writes took {:?}", clock.elapsed());
     }
 
-    /// A node that answers at all lists what is there all the time.
+    /// Checks that any list from `node` includes the stable instances and the converged writes.
     fn read(&self, node: &Http) {
         for Stable { service, ip } in &self.stable {
             self.listed(node, service, |hosts| {
@@ -200,7 +200,7 @@ impl Load {
         });
     }
 
-    /// Counts a list, and writes down what is wrong with it. A node that says that it cannot know gives none.
+    /// Fetches and counts a list, and records any violation. Error responses are ignored.
     fn listed(&self, node: &Http, service: &str, judge: impl Fn(&[Value]) -> Result<(), String>) {
         let target = format!("/nacos/v1/ns/instance/list?serviceName={service}");
         let Ok(reply) = node.try_send(&Request::new("GET", target)) else { return };
@@ -214,12 +214,12 @@ impl Load {
         }
     }
 
-    /// Reads the lists of one node without a pause while `work` goes on, to see also what it shows for a moment.
+    /// Reads from one node continuously while `work` runs, to catch transient states.
     pub(super) fn watching<T>(&self, node: usize, work: impl FnOnce() -> T) -> T {
         meanwhile(|| self.read(&self.nodes[node]), work)
     }
 
-    /// Registers an instance of a new service, and takes every third out again.
+    /// Registers an instance of a new service, and deregisters every third one.
     fn publish(&self, client: &Client) {
         let (service, ip) = (name("load"), addr());
         let what = json!({"service": service, "ip": ip, "port": 8080});
@@ -232,12 +232,12 @@ impl Load {
         pause(PACE * 4);
     }
 
-    /// Something is going to be done to the cluster.
+    /// Counts a fault or operation that is about to be applied.
     pub(super) fn event(&self) {
         lock(&self.seen).events += 1;
     }
 
-    /// Waits until some more durable writes have gone through.
+    /// Waits until a few more durable writes are acknowledged.
     #[track_caller]
     pub(super) fn proceeds(&self) {
         let before = lock(&self.acknowledged).len();
@@ -247,7 +247,7 @@ impl Load {
         });
     }
 
-    /// The same, and lets so much time pass.
+    /// Waits for progress, and until at least `time` has passed.
     #[track_caller]
     pub(super) fn proceeds_for(&self, time: Duration) {
         let clock = Clock::start();
@@ -255,7 +255,7 @@ impl Load {
         clock.until(time);
     }
 
-    /// Waits until all that was acknowledged by now is on all running nodes.
+    /// Waits until all running nodes have every write acknowledged so far.
     #[track_caller]
     pub(super) fn converges(&self, cluster: &Cluster) {
         let clock = Clock::start();
@@ -282,7 +282,7 @@ impl Load {
         Ok(())
     }
 
-    /// In the end all nodes have the same, and everything that was acknowledged.
+    /// Asserts that all nodes converge and have every acknowledged write.
     #[track_caller]
     pub(super) fn is_as_acknowledged(&self, cluster: &Cluster) {
         self.converges(cluster);
@@ -297,7 +297,7 @@ impl Load {
         lock(&self.seen).silence
     }
 
-    /// What a subscriber of a stable service was told.
+    /// Checks the notifications that a subscriber of a stable service received.
     pub(super) fn heard(&self, changes: &[Change], stable: &Stable) {
         for change in changes {
             self.lists.fetch_add(1, Ordering::Relaxed);
@@ -307,7 +307,7 @@ impl Load {
         }
     }
 
-    /// Writes down what was seen, and fails when something was lost or wrong.
+    /// Writes the drill's report, and fails on any lost write or incorrect list.
     #[track_caller]
     pub(super) fn report(&self, what: &str) {
         let (seen, wrong) = (lock(&self.seen), lock(&self.wrong));

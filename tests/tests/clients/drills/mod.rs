@@ -1,6 +1,8 @@
-//! What is done to clusters in practice, while real clients use them: nodes killed, cut off, restarted, replaced and
-//! added. Each drill writes down what it saw, for `tests/drills`: writes that were acknowledged and lost, lists that
-//! were read and wrong, how long it took until all nodes were equal, and how long no durable write went through.
+//! Failure and maintenance drills under real client load: nodes are killed, partitioned, restarted, replaced
+//! and added.
+//!
+//! Each drill writes a report for `tests/drills`: acknowledged and lost writes, total and incorrect lists,
+//! convergence time, and the longest gap between durable writes.
 
 mod configs;
 mod folders;
@@ -19,13 +21,13 @@ use muster_tests::{Cluster, Request, addr, name};
 use serde_json::json;
 use std::time::Duration;
 
-/// How long a node is away at least: longer than reports and elections take.
+/// Minimum downtime of a node; longer than member reports and elections take.
 const AWAY: Duration = Duration::from_secs(6);
 
-/// A provider and a consumer of one service, by two SDKs.
+/// The SDKs of a provider and a consumer.
 type Pair = (&'static Sdk, &'static Sdk);
 
-/// Has real clients use the cluster while `work` does something to it, and then looks whether all is well.
+/// Runs `work` on the cluster under client load, then checks the invariants.
 #[track_caller]
 fn drill(what: &str, mut cluster: Cluster, pairs: &[Pair], work: impl FnOnce(&mut Cluster, &Load)) {
     let nodes: Vec<u16> = cluster.running().map(|node| cluster.ports()[node]).collect();
@@ -46,7 +48,7 @@ fn drill(what: &str, mut cluster: Cluster, pairs: &[Pair], work: impl FnOnce(&mu
     std::thread::scope(|scope| {
         load.start(scope, clients.iter().map(|[provider, _]| provider));
         configs.start(scope, &load);
-        // ends the load also when a step here panics
+        // Stops the load even if a step panics.
         let _over = load.over();
         load.proceeds();
         load.converges(&cluster);
@@ -82,13 +84,13 @@ fn the_leader_is_killed() {
     without_leader("kill the leader", Cluster::kill);
 }
 
-/// It hands its office over before it goes.
+/// The leader transfers leadership before it exits.
 #[test]
 fn the_leader_is_stopped() {
     without_leader("stop the leader", Cluster::stop);
 }
 
-/// How long a member votes for nobody else after it has heard a leader.
+/// How long a member refuses votes after hearing from a leader.
 const LOYALTY: Duration = Duration::from_millis(600);
 
 #[track_caller]
@@ -99,7 +101,7 @@ fn without_leader(what: &str, end: fn(&mut Cluster, usize)) {
     drill(what, cluster, &[], |cluster, load| {
         for _ in 0..3 {
             let leads = leader(cluster, 3);
-            // Whoever was just elected is loyal to itself for that long.
+            // A newly elected leader also refuses votes for that long.
             load.proceeds_for(LOYALTY);
             load.event();
             end(cluster, leads);
@@ -118,7 +120,7 @@ fn a_third_is_cut_off_and_comes_back() {
     all_up(&cluster);
     let first = leader(&cluster, 3);
     drill("cut off one of three and heal", cluster, &[(&GO_GRPC, &PYTHON_3)], |cluster, load| {
-        // first the one that leads
+        // The leader first.
         for node in [first, (first + 1) % 3] {
             load.event();
             cluster.isolate(node);

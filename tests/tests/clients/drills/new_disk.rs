@@ -27,7 +27,7 @@ fn all_hear(clients: &[Client], id: &str, text: &str) {
     }
 }
 
-/// Waits until `node` has answered a long poll and a gRPC listener, in whichever way.
+/// Waits until `node` has responded to a long poll and a gRPC listen request, successfully or not.
 #[track_caller]
 fn is_asked_by_both(node: &Node) {
     eventually(RECONNECT, || {
@@ -38,8 +38,8 @@ fn is_asked_by_both(node: &Node) {
     });
 }
 
-/// The clients know two addresses: that of the member, and a proxy before another one. The proxy is cut before the disk is replaced, so that they
-/// all depend on the member from its first moment.
+/// The clients know two addresses: the member's, and a proxy for another member. The proxy is cut before the
+/// disk is replaced, so that they all depend on the member as soon as it starts.
 #[track_caller]
 fn listeners_keep_their_configuration<const N: usize>(sdks: [&'static Sdk; N]) {
     let mut cluster = Cluster::start(3);

@@ -1,4 +1,4 @@
-//! A cluster of a former release becomes one of this release, a member at a time, with writes going on.
+//! Rolling upgrade from the previous release under write load.
 
 use super::{all_up, drill, leader};
 use muster_tests::client::{GO_GRPC, JAVA_3};
@@ -12,7 +12,7 @@ const RELEASE_BIN: &str = "MUSTER_RELEASE_BIN";
 /// Number of requests that [`publish_everywhere`] sends to three members.
 const PUBLISHES: usize = 21;
 
-/// The MD5 of a configuration on every node.
+/// Returns the content of a configuration on every node.
 fn texts(cluster: &Cluster, data_id: &str) -> Vec<String> {
     let path = format!("/nacos/v1/cs/configs?dataId={data_id}&group=G");
     cluster.all().map(|node| node.http().get(path.clone()).body).collect()
@@ -24,7 +24,7 @@ fn publish_everywhere(cluster: &Cluster) -> usize {
     (0..7).flat_map(|_| cluster.all()).filter(|node| node.send(&publish).status == 200).count()
 }
 
-/// Waits until every node lists so many changes of what [`publish_everywhere`] writes.
+/// Waits until every node has `count` history entries from [`publish_everywhere`].
 fn history_has(cluster: &Cluster, count: usize) {
     for node in cluster.all() {
         eventually(Duration::from_secs(20), || {

@@ -1,4 +1,4 @@
-//! The rules of a push filter.
+//! Conformance checks for push filters.
 
 use super::{Found, Report, health};
 use crate::plugin::ask::{Loaded, selected};
@@ -22,11 +22,11 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
     let placed: &[(&str, &str)] = &[("zone", "x"), ("cluster", "a"), ("version", "1")];
     let mut leaks = false;
     for (name, rule, list, labels) in [
-        ("empty-list", "an empty list is no trouble", List::made(0, true), placed),
-        ("one-instance", "a list of one is no trouble", List::made(1, true), placed),
-        ("unknown-subscriber", "a subscriber without labels is no trouble", List::made(30, true), &[]),
-        ("unhealthy-list", "a list without healthy instances is no trouble", List::made(30, false), placed),
-        ("many-instances", "1,000 instances are within its CPU and memory", List::made(1000, true), placed),
+        ("empty-list", "handles an empty list", List::made(0, true), placed),
+        ("one-instance", "handles a single instance", List::made(1, true), placed),
+        ("unknown-subscriber", "handles a subscriber without labels", List::made(30, true), &[]),
+        ("unhealthy-list", "handles a list without healthy instances", List::made(30, false), placed),
+        ("many-instances", "handles 1,000 instances within its CPU and memory limits", List::made(1000, true), placed),
     ] {
         let trial = ask(list, labels).await?;
         leaks |= trial.shows_secret;
@@ -35,16 +35,16 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
     let trial = ask(List::made(100, true), placed).await?;
     report.add(
         "replays",
-        "the same list and subscriber lead to the same selection",
+        "replaying a trace gives the same selection",
         health::again(loaded, &trial).await?,
     );
     let twice = ask(List::made(100, true), placed).await?;
     let same = twice.trace.end == trial.trace.end;
-    let found = if same { Ok(()) } else { Err("two calls with the same list and subscriber differ".into()) };
-    report.add("repeats", "an answer may be given again to a subscriber that is alike", found);
+    let found = if same { Ok(()) } else { Err("two calls with the same list and subscriber returned different results".into()) };
+    report.add("repeats", "results can be cached for equivalent subscribers", found);
     if loaded.descriptor.secrets().next().is_some() {
-        let found = if leaks { Err("a secret was shown".into()) } else { Ok(()) };
-        report.add("keeps-secrets", "no secret can be read in an answer, an error or the log", found);
+        let found = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
+        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", found);
     }
     Ok(())
 }
@@ -52,7 +52,7 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
 fn answered(trial: &Trial) -> Found {
     match &trial.trace.end {
         End::Answer(_) => Ok(()),
-        End::TimedOut => Err("it was not done in time".into()),
+        End::TimedOut => Err("the call timed out".into()),
         End::Error { code, message } => Err(format!("{code}: {message}")),
     }
 }

@@ -1,4 +1,4 @@
-//! The rules of a health check.
+//! Conformance checks for health checks.
 
 use super::scene::{self, Manner};
 use super::settings::MARKER;
@@ -11,20 +11,20 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time for one call: long enough for a busy machine to get through what needs no waiting.
+/// Deadline of one call. Long enough for non-blocking work on a busy machine.
 const DEADLINE: Duration = Duration::from_millis(500);
-/// What a busy machine may add.
+/// Extra time allowed on a busy machine.
 const LATE: Duration = Duration::from_secs(2);
-/// Calls of one instance, and how many bytes of memory all of them may take beyond the first ones.
+/// Number of calls that establish the memory baseline of an instance.
 const WARM: usize = 20;
 const CALLS: usize = 200;
 const GROWTH: u64 = 512 << 10;
 
-/// One plugin with its settings, and what it did so far.
+/// The plugin under test and its settings.
 struct Stage<'a> {
     loaded: &'a Loaded,
     settings: Arc<Settings>,
-    /// calls in which a secret could be read
+    /// Calls that leaked a secret.
     leaks: Vec<String>,
 }
 
@@ -33,36 +33,36 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
     stage.leave_out_misfits().await?;
     let closed = scene::closed().await.map_err(failed)?;
     let dead = stage.call("a closed port", closed, false).await?;
-    let rule = "where nobody listens it says failed, not passed and not a fault";
+    let rule = "reports failed for a closed port, not passed or a fault";
     report.add("closed-port", rule, is_down(&dead));
     for (name, rule, manner) in [
         (
             "honours-deadline",
-            "a target that never answers: the call ends in time, waiting for the target",
+            "meets the deadline when the target never responds",
             Manner::Silent,
         ),
-        ("slow-target", "a target that sends a byte now and then: the call ends in time", Manner::Drips),
-        ("target-hangs-up", "a target that closes at once is a verdict, not a fault", Manner::HangsUp),
-        ("noise", "64 KiB of noise are a verdict, not a fault", Manner::Noise),
-        ("echo", "a target that repeats what it gets is a verdict, not a fault", Manner::Echoes),
+        ("slow-target", "meets the deadline when the target responds slowly", Manner::Drips),
+        ("target-hangs-up", "returns a verdict when the target closes immediately", Manner::HangsUp),
+        ("noise", "returns a verdict for 64 KiB of random bytes", Manner::Noise),
+        ("echo", "returns a verdict when the target echoes the request", Manner::Echoes),
     ] {
         let target = scene::open(manner).await.map_err(failed)?;
         let trial = stage.call(name, target, false).await?;
         report.add(name, rule, verdict(&trial).map(drop).and_then(|()| in_time(&trial)));
     }
-    let rule = "the same answers of the host lead to the same verdict, byte for byte";
+    let rule = "replaying a trace gives the same verdict, byte for byte";
     report.add("replays", rule, again(loaded, &dead).await?);
-    let rule = "the memory of an instance does not grow from call to call";
+    let rule = "instance memory does not grow across calls";
     report.add("bounded-memory", rule, stage.memory().await?);
-    let rule = "what its own manifest denies is inconclusive or a fault, never the target's failure";
+    let rule = "reports a denied connection as inconclusive or a fault, not as a target failure";
     report.add("own-errors", rule, stage.denied().await?);
     if loaded.descriptor.settings.iter().any(|spec| spec.kind == SettingKind::Secret) {
-        let rule = "no secret can be read in a verdict, an error or the log";
+        let rule = "does not leak secrets in verdicts, errors or the log";
         let leaks = &stage.leaks;
         let found = if leaks.is_empty() {
             Ok(())
         } else {
-            Err(format!("{MARKER:?} was shown: {}", leaks.join(", ")))
+            Err(format!("{MARKER:?} was leaked: {}", leaks.join(", ")))
         };
         report.add("keeps-secrets", rule, found);
     }
@@ -84,11 +84,11 @@ impl Stage<'_> {
         Ok(trial)
     }
 
-    /// A made-up secret is no certificate: one that the plugin cannot use is left out.
+    /// Removes generated secrets that the plugin rejects, such as one that must be a certificate.
     async fn leave_out_misfits(&mut self) -> Result<(), Failure> {
         let target = scene::open(Manner::HangsUp).await.map_err(failed)?;
         loop {
-            let trial = self.call("made-up secrets", target, false).await?;
+            let trial = self.call("generated secrets", target, false).await?;
             let End::Error { code, message } = &trial.trace.end else { return Ok(()) };
             let is_misfit = |(key, value): &(&String, &String)| {
                 *value == MARKER && message.contains(&format!("setting '{key}'"))
@@ -108,7 +108,7 @@ impl Stage<'_> {
                 return Ok(Err(format!("call {nth}: {broke}")));
             }
             let used = trial.cost.memory;
-            // the most: the host takes a new instance when one has grown too much
+            // Track the peak: the host replaces an instance that has grown too much.
             if nth <= WARM {
                 early = used.max(early);
             }
@@ -119,14 +119,14 @@ impl Stage<'_> {
             Ok(())
         } else {
             Err(format!(
-                "it grew from {} KiB in the first {WARM} calls to {} KiB in {CALLS}",
+                "memory grew from {} KiB in the first {WARM} calls to {} KiB after {CALLS}",
                 early >> 10,
                 late >> 10
             ))
         })
     }
 
-    /// With a manifest that allows no connection: `dial` and `fetch` answer `denied`.
+    /// Runs the plugin with no connections allowed, so that `dial` and `fetch` return `denied`.
     async fn denied(&mut self) -> Result<Found, Failure> {
         let mut component = self.loaded.component.clone();
         component.manifest.limits.connections = 0;
@@ -142,10 +142,10 @@ impl Stage<'_> {
         Ok(match &trial.trace.end {
             End::Answer(said) if said["outcome"] == "inconclusive" => Ok(()),
             End::Error { code, .. } if code.starts_with("plugin.fault.") => Ok(()),
-            // it did not try to connect
+            // The plugin did not try to connect.
             End::Answer(_) if !asked => Ok(()),
-            End::Answer(said) => Err(format!("it was denied a connection and says {}", said["outcome"])),
-            End::TimedOut => Err("it was denied a connection and waited".into()),
+            End::Answer(said) => Err(format!("reported {} after a connection was denied", said["outcome"])),
+            End::TimedOut => Err("timed out after a connection was denied".into()),
             End::Error { code, message } => Err(format!("{code}: {message}")),
         })
     }
@@ -154,11 +154,11 @@ impl Stage<'_> {
 fn is_down(trial: &Trial) -> Found {
     match verdict(trial)? {
         "failed" | "failed-now" | "timed-out" => Ok(()),
-        other => Err(format!("it says {other}")),
+        other => Err(format!("reported {other}")),
     }
 }
 
-/// The outcome; a call without one is a fault of the plugin.
+/// Returns the outcome, or an error if the plugin faulted.
 fn verdict(trial: &Trial) -> Result<&str, String> {
     match &trial.trace.end {
         End::Answer(said) => Ok(said["outcome"].as_str().unwrap_or("nothing")),
@@ -169,10 +169,10 @@ fn verdict(trial: &Trial) -> Result<&str, String> {
 
 fn in_time(trial: &Trial) -> Found {
     let most = DEADLINE + LATE;
-    if trial.took <= most { Ok(()) } else { Err(format!("it took {:?} of {DEADLINE:?}", trial.took)) }
+    if trial.took <= most { Ok(()) } else { Err(format!("took {:?} with a deadline of {DEADLINE:?}", trial.took)) }
 }
 
-/// A trace and its replay agree.
+/// Checks that replaying a trace does not diverge.
 pub(super) async fn again(loaded: &Loaded, trial: &Trial) -> Result<Found, Failure> {
     let replay = loaded.host.replay(loaded.name(), &trial.trace).await.map_err(failed)?;
     Ok(replay.diverged.map_or(Ok(()), |off| Err(off.to_string())))

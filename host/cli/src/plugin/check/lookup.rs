@@ -1,4 +1,4 @@
-//! The rules of a member lookup.
+//! Conformance checks for member lookups.
 
 use super::scene::{self, Manner};
 use super::{Found, Report, health};
@@ -24,38 +24,38 @@ pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report)
     let nothing = ask(None, None).await?;
     report.add(
         "without-sources",
-        "when nothing can be read it says so, and never gives an empty list",
+        "reports a fault, not an empty list, when no source is readable",
         no_empty_list(&nothing),
     );
     let closed = scene::closed().await.map_err(failed)?;
     report.add(
         "dead-endpoint",
-        "an endpoint that is down is no empty list",
+        "returns no empty list when the endpoint is down",
         no_empty_list(&ask(Some(closed), None).await?),
     );
     for (name, rule, manner) in [
-        ("honours-deadline", "an endpoint that never answers: the call ends in time", Manner::Silent),
-        ("noise", "noise is no list", Manner::Noise),
-        ("hangs-up", "an endpoint that closes at once is no empty list", Manner::HangsUp),
+        ("honours-deadline", "meets the deadline when the endpoint never responds", Manner::Silent),
+        ("noise", "returns no empty list for random bytes", Manner::Noise),
+        ("hangs-up", "returns no empty list when the endpoint closes immediately", Manner::HangsUp),
     ] {
         let target = scene::open(manner).await.map_err(failed)?;
         report.add(name, rule, no_empty_list(&ask(Some(target), None).await?));
     }
     let noise = ask(None, Some(scene::noise(4096))).await?;
-    report.add("strange-cookie", "a cookie of another version breaks nothing", broken(&noise));
+    report.add("strange-cookie", "tolerates a cookie from another version", broken(&noise));
     report.add(
         "replays",
-        "the same answers of the host lead to the same list",
+        "replaying a trace gives the same list",
         health::again(loaded, &nothing).await?,
     );
     if loaded.descriptor.secrets().next().is_some() {
-        let found = if leaks { Err("a secret was shown".into()) } else { Ok(()) };
-        report.add("keeps-secrets", "no secret can be read in an answer, an error or the log", found);
+        let found = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
+        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", found);
     }
     Ok(())
 }
 
-/// Every setting that may hold a URL holds the same one, and there are no files and no names.
+/// Builds a call in which every URL setting points to `endpoint`, with no files or DNS names available.
 fn question(
     loaded: &Loaded,
     told: &Settings,
@@ -87,13 +87,13 @@ fn no_empty_list(trial: &Trial) -> Found {
     broken(trial)?;
     match &trial.trace.end {
         End::Answer(said) if said["changed"]["members"].as_array().is_some_and(Vec::is_empty) => {
-            Err("it answers an empty list".into())
+            Err("returned an empty list".into())
         }
         _ => Ok(()),
     }
 }
 
-/// A fault that it reports is what is wanted here; breaking is not.
+/// Fails if the plugin crashed. A fault that it reports itself is acceptable.
 fn broken(trial: &Trial) -> Found {
     match &trial.trace.end {
         End::Error { code, message } if !code.starts_with("plugin.fault.") => {

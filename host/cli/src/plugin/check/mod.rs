@@ -1,5 +1,7 @@
-//! `muster plugin check`: the conformance kit that an author runs in CI. No node and no real target is needed: the plugin
-//! runs in the real runtime against listeners that this command opens on loopback and that misbehave on purpose.
+//! `muster plugin check`: the conformance suite for plugin authors.
+//!
+//! It needs no node or real target: the plugin runs in the real runtime against misbehaving loopback
+//! listeners.
 
 mod filter;
 mod health;
@@ -16,19 +18,19 @@ use serde_json::{Value, json};
 
 pub(super) use settings::MARKER;
 
-/// A target that accepts connections and closes them: whatever a plugin asks, it need not wait.
+/// Starts a target that closes every connection, so that calls never block.
 pub(super) async fn brief_target() -> std::io::Result<std::net::SocketAddr> {
     scene::open(scene::Manner::HangsUp).await
 }
 
-/// A check that went well has nothing to say, one that failed says why.
+/// Result of one check, with the reason if it failed.
 type Found = Result<(), String>;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Check {
-    /// Name of a bundled plugin, a project, or a component file
+    /// Bundled plugin name, project directory or component file
     plugin: String,
-    /// Settings to call it with; required ones that are left out are made up
+    /// Plugin settings; missing required ones are generated
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
     /// Print JSON
@@ -36,7 +38,7 @@ pub(crate) struct Check {
     json: bool,
 }
 
-/// What was checked, in order.
+/// Name, rule and outcome of each check, in order.
 #[derive(Debug, Default)]
 struct Report(Vec<(&'static str, &'static str, Found)>);
 
@@ -68,7 +70,7 @@ pub(super) fn run(check: &Check) -> Result<u8, Failure> {
     let given = flattened(&check.settings).map_err(super::usage)?;
     let (name, report) = runtime()?.block_on(async {
         let mut report = Report::default();
-        let rule = "it is a component of a known version, asks for no more than its manifest grants, and says what it is";
+        let rule = "is a component of a supported version, imports only what its manifest grants, and describes itself";
         let loaded = match Loaded::new(&check.plugin).await {
             Ok(loaded) => loaded,
             Err(failure) if failure.code() == exit::USAGE => return Err(failure),

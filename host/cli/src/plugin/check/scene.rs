@@ -1,4 +1,4 @@
-//! Targets that misbehave, on loopback, for as long as the check runs.
+//! Misbehaving loopback targets for conformance checks.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,30 +6,30 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// How a target treats whoever connects.
+/// How a target handles a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
-    /// reads and never answers
+    /// Reads and never responds.
     Silent,
-    /// closes at once
+    /// Closes immediately.
     HangsUp,
-    /// sends 64 KiB of noise and closes
+    /// Sends 64 KiB of random bytes and closes.
     Noise,
-    /// sends a byte every 10 ms, forever
+    /// Sends a byte every 10 ms, forever.
     Drips,
-    /// sends back what it gets
+    /// Echoes what it receives.
     Echoes,
 }
 
-/// Opens a target. It ends with the runtime.
+/// Starts a target that runs until the runtime shuts down.
 pub(super) async fn open(manner: Manner) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
-    #[allow(clippy::disallowed_methods, reason = "a command of its own, whose runtime ends with it")]
+    #[allow(clippy::disallowed_methods, reason = "the task ends with the command's own runtime")]
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(async move {
-                // the other side goes away when it likes
+                // The peer may disconnect at any time.
                 let _ = treat(stream, manner).await;
             });
         }
@@ -46,7 +46,7 @@ async fn treat(mut stream: TcpStream, manner: Manner) -> io::Result<()> {
         Manner::Noise => {
             writer.write_all(&noise(64 << 10)).await?;
             writer.shutdown().await?;
-            // what was sent stays readable until the other side has closed
+            // Wait for the peer to close, so that a reset does not discard the data.
             reader.read_to_end(&mut Vec::new()).await?;
         }
         Manner::Drips => loop {
@@ -57,7 +57,7 @@ async fn treat(mut stream: TcpStream, manner: Manner) -> io::Result<()> {
     Ok(())
 }
 
-/// The same bytes each time: what a check finds can be found again.
+/// Returns deterministic pseudo-random bytes, so that failures are reproducible.
 pub(super) fn noise(length: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let next = || {
@@ -69,7 +69,7 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
     std::iter::repeat_with(next).take(length).collect()
 }
 
-/// An address on which nobody listens.
+/// Returns the address of a closed port.
 pub(super) async fn closed() -> io::Result<SocketAddr> {
     TcpListener::bind("127.0.0.1:0").await?.local_addr()
 }

@@ -1,25 +1,25 @@
-//! Settings: what a plugin says of them, and what it makes of wrong ones.
+//! Conformance checks for settings descriptions and validation.
 
 use super::{Found, Report};
 use crate::plugin::ask::Loaded;
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
 
-/// A secret that nobody else has.
+/// A unique secret value for detecting leaks.
 pub(in crate::plugin) const MARKER: &str = "muster-check-5e7c1a94d2";
 
 pub(super) async fn check(loaded: &Loaded, told: &Settings, report: &mut Report) {
-    report.add("describes-settings", "every setting says what it is for", described(&loaded.descriptor));
-    report.add("accepts-settings", "good settings are accepted", accepted(loaded, told).await);
+    report.add("describes-settings", "every setting has a summary", described(&loaded.descriptor));
+    report.add("accepts-settings", "accepts valid settings", accepted(loaded, told).await);
     let unknown = [("no-such-setting".to_owned(), "x".to_owned())];
     let found = refused(loaded, told, unknown).await;
-    report.add("refuses-unknown", "a setting that it does not have is refused", found);
+    report.add("refuses-unknown", "rejects unknown settings", found);
     let mut found = Ok(());
     for bad in loaded.descriptor.settings.iter().filter_map(bad) {
         found = found.and(refused(loaded, told, [bad]).await);
     }
-    report.add("refuses-bad", "a value that does not fit its kind is refused", found);
+    report.add("refuses-bad", "rejects values of the wrong kind", found);
     let found = strange(loaded, told).await;
-    report.add("survives-strange", "validation survives empty, long and strange texts", found);
+    report.add("survives-strange", "validation handles empty, long and unusual strings", found);
 }
 
 fn described(descriptor: &Descriptor) -> Found {
@@ -36,7 +36,7 @@ async fn accepted(loaded: &Loaded, told: &Settings) -> Found {
         Ok(problems) if problems.is_empty() => Ok(()),
         Ok(problems) => {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-            Err(format!("{}; give better ones with --settings", lines.join("; ")))
+            Err(format!("{}; pass valid ones with --settings", lines.join("; ")))
         }
         Err(error) => Err(error.to_string()),
     }
@@ -53,7 +53,7 @@ async fn refused(loaded: &Loaded, told: &Settings, bad: impl IntoIterator<Item =
     }
 }
 
-/// A value that the kind excludes; none when it excludes nothing.
+/// Returns an invalid value for the setting, or `None` if its kind accepts anything.
 fn bad(spec: &SettingSpec) -> Option<(String, String)> {
     let value = match &spec.kind {
         SettingKind::Text | SettingKind::Secret => return None,
@@ -64,7 +64,7 @@ fn bad(spec: &SettingSpec) -> Option<(String, String)> {
     Some((spec.key.clone(), value))
 }
 
-/// Whatever is answered is right, as long as there is an answer.
+/// Checks that validation completes, with any result, for unusual strings.
 async fn strange(loaded: &Loaded, told: &Settings) -> Found {
     let long = "x".repeat(64 << 10);
     let texts =

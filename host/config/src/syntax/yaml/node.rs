@@ -1,4 +1,4 @@
-//! What is remembered of a parsed node: enough to find duplicate keys and wrong merges.
+//! A summary of a parsed node: enough to detect duplicate keys and invalid merges.
 
 /// Longer keys are not compared, because aliases could make that take quadratic time.
 const MAX_COMPARED_KEY_BYTES: usize = 1024;
@@ -38,7 +38,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Whether it may be in a mapping only once.
+    /// Returns whether this key must be unique in its mapping.
     pub(super) fn is_unique_key(self) -> bool {
         match self {
             Self::Null | Self::Bool(_) => true,

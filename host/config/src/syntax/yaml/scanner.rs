@@ -7,7 +7,7 @@ use crate::syntax::mistake::{Parsed, fail};
 pub(super) struct Mark {
     pub(super) offset: usize,
     pub(super) line: usize,
-    /// From 1, so that 0 is the indentation of the document itself.
+    /// Starts at 1, so that 0 is the indentation of the document itself.
     pub(super) column: usize,
 }
 

@@ -1,7 +1,8 @@
-//! Inquiries: before a member declares a client silent, it asks whether another member hears it.
+//! Liveness inquiries: before a member expires a client, it asks whether another member receives its
+//! heartbeats.
 //!
-//! Each member that receives an inquiry relays it once, and relays the answers back, so a single broken link hides no client
-//! (the indirect probe of SWIM). Only overdue clients are asked about, so a healthy cluster sends no inquiries.
+//! Each member relays an inquiry once and relays the responses back, so a single broken link hides no client
+//! (the indirect probe of SWIM). Only overdue clients are queried, so a healthy cluster sends no inquiries.
 
 use crate::cluster::message::{Inquiry, MOST_KEYS};
 use crate::cluster::{Key, Message, NodeId};
@@ -18,7 +19,7 @@ impl Naming {
         }
     }
 
-    /// Whether there is another member to ask.
+    /// Returns whether there are other members.
     pub(in crate::naming) fn has_peers(&self) -> bool {
         self.distro.as_ref().is_some_and(|distro| !distro.view.others.is_empty())
     }
@@ -43,7 +44,8 @@ impl Naming {
         }
     }
 
-    /// Reports the clients that this node heard more recently than the asker did, and relays the inquiry if it came directly.
+    /// Reports the clients for which this node has a newer heartbeat than the originator, and relays the
+    /// inquiry if it came directly.
     pub(super) fn answer_inquiry(&mut self, now: Millis, from: NodeId, inquiry: &Inquiry) {
         let is_direct = from == inquiry.asker;
         let newer = |(key, silent): &(Key, Millis)| {
@@ -59,9 +61,10 @@ impl Naming {
         }
     }
 
-    /// Returns how long ago the client last spoke to this node; zero for an open connection.
+    /// Returns the time since the client last contacted this node; zero for an open connection.
     ///
-    /// Relayed heartbeats do not count. Each hop makes one look newer, so members could keep a dead client alive between them.
+    /// Relayed heartbeats do not count. Each hop makes one look newer, so members could keep a dead client
+    /// alive between them.
     fn own_silence(&self, now: Millis, key: &Key) -> Option<Millis> {
         let beat = self.registry.services.get(&key.service)?.publications.get(&key.client)?.beat;
         match key.client {

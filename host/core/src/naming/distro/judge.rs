@@ -1,4 +1,4 @@
-//! Who judges a client, and what becomes of clients when that changes.
+//! Client ownership, and its transfer when the members change.
 
 use crate::cluster::{Key, NodeId, View, owner};
 use crate::ids::ClientId;
@@ -7,16 +7,16 @@ use crate::naming::registry::{Alarm, Heard, Sign};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Connections of a node that does not serve are forgotten after this long, in milliseconds (N339).
-/// Source: Nacos `nacos.naming.client.expired.time`.
+/// Time after which the connections of a member that is not serving expire (N339). Source: Nacos
+/// `nacos.naming.client.expired.time`.
 pub const CLIENT_EXPIRY: Millis = Millis::from_secs(180);
-/// Default time for the clients of a member that shut down or restarted to register again, in milliseconds. Until then their
-/// former connections stay listed, so that no list is short.
+/// Default time for the clients of a member that shut down or restarted to register again. Until then their
+/// previous connections stay listed, so that lists remain complete.
 pub const RECONNECT_GRACE: Millis = Millis::from_secs(30);
-/// How often both are looked for, in milliseconds. Source: Nacos `ConnectionBasedClientManager` (5 s).
+/// Interval of the scan for expired connections. Source: Nacos `ConnectionBasedClientManager`.
 const SWEEP_EVERY: Millis = Millis::from_secs(5);
 
-/// What members are ranked by for a client.
+/// Returns the key for rendezvous hashing.
 fn tag(client: &ClientId) -> &str {
     match client {
         ClientId::Address { address, .. } => address,
@@ -25,7 +25,8 @@ fn tag(client: &ClientId) -> &str {
 }
 
 impl Naming {
-    /// The member that judges the silence of an address; none for connections and for a node that is alone.
+    /// Returns the member that tracks the heartbeats of an HTTP client; `None` for connections and on a
+    /// standalone node.
     pub(in crate::naming) fn owner_of(&self, client: &ClientId) -> Option<NodeId> {
         let distro = self.distro.as_ref()?;
         match client {
@@ -34,33 +35,33 @@ impl Naming {
         }
     }
 
-    /// Up to `count` other members that serve, in the order in which they would judge `client`.
+    /// Returns up to `count` other serving members, in order of their weight for `client`.
     pub(in crate::naming) fn others_for(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
         let Some(distro) = self.distro.as_ref() else { return Vec::new() };
         let ranked = owner::ranked(&distro.ring, tag(client));
         ranked.into_iter().filter(|node| *node != distro.id).take(count).collect()
     }
 
-    /// Whether this node judges the silence of `client`.
+    /// Returns whether this node tracks the heartbeats of `client`.
     pub(in crate::naming) fn judges(&self, client: &ClientId) -> bool {
         let Some(distro) = &self.distro else { return true };
         self.owner_of(client).is_none_or(|owner| owner == distro.id)
     }
 
-    /// The member that makes the active checks of what `client` publishes; none for a node that is alone. The silence of a
-    /// connection is judged by the member that has it, and its instances are checked by one that is found like that of an address.
+    /// Returns the member that probes the instances of `client`; `None` on a standalone node. It is chosen by
+    /// hashing for connections too, although their liveness is tracked by the member that holds them.
     pub(in crate::naming) fn checked_by(&self, client: &ClientId) -> Option<NodeId> {
         owner::owner(&self.distro.as_ref()?.ring, tag(client))
     }
 
-    /// Whether that is this node.
+    /// Returns whether this node probes the instances of `client`.
     pub(in crate::naming) fn checks(&self, client: &ClientId) -> bool {
         let own = self.distro.as_ref().map(|distro| distro.id);
         self.checked_by(client).is_none_or(|member| Some(member) == own)
     }
 
-    /// The members are now as `view` says. Clients of which this node becomes the judge get their full time
-    /// again, since their beats went elsewhere; those that it no longer judges are handed over with their age.
+    /// Updates the membership. Newly owned clients get a full timeout, since their heartbeats went elsewhere.
+    /// Clients that are no longer owned are handed over with the age of their last heartbeat.
     pub fn set_view(&mut self, now: Millis, view: View) {
         let Some(distro) = &mut self.distro else { return };
         let ring = view.ring(distro.id);
@@ -117,7 +118,7 @@ impl Naming {
         Some((key.clone(), now.since(publication.beat.at())))
     }
 
-    /// Others heard clients that this node judges, or asked about.
+    /// Applies heartbeats forwarded by other members.
     pub(super) fn renewed(&mut self, now: Millis, heard: Vec<(Key, Millis)>) {
         for (key, age) in heard {
             if matches!(key.client, ClientId::Connection(_)) {
@@ -136,7 +137,7 @@ impl Naming {
         }
     }
 
-    /// Notes since when writers have not served.
+    /// Records since when writers have not been serving.
     fn note_absent(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         let away = |writer: &NodeId| *writer != distro.id && !distro.view.serves(*writer);
@@ -158,8 +159,8 @@ impl Naming {
         self.suspect_duplicates(now);
     }
 
-    /// Suspects the connections of members that have not served for long. One of those that do serve does it
-    /// for all.
+    /// Suspects the connections of members that have been absent too long. Each is handled by one serving
+    /// member.
     fn suspect_connections(&mut self, now: Millis) {
         let Some(distro) = &self.distro else { return };
         let long =
@@ -175,7 +176,7 @@ impl Naming {
         }
     }
 
-    /// Forgets the connections of this node's former life whose clients have not come back.
+    /// Removes the connections from before this node's restart whose clients have not returned.
     fn forget_former(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         if distro.former_until.is_none_or(|until| until > now) {

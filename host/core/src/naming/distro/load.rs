@@ -1,4 +1,5 @@
-//! The first load: a node that starts asks one member after the other for all data, and serves when it has them.
+//! Initial load: a starting node requests all data from one member after another, and serves once it has
+//! them.
 
 use super::record;
 use crate::cluster::message::{MOST_INSTANCES, MOST_RECORDS};
@@ -7,26 +8,22 @@ use crate::naming::{Effect, Naming};
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
-/// Silence after which another member is asked, in milliseconds.
+/// Time without a response after which the next member is tried.
 pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
 
-/// How far the first load is.
+/// Progress of the initial load.
 #[derive(Debug)]
 pub(super) enum Load {
-    /// not begun
     Waiting,
-    /// under way
     Asking {
-        /// whom
         from: NodeId,
-        /// who was asked before
+        /// Members already tried.
         tried: BTreeSet<NodeId>,
-        /// the last key that came
+        /// The last key received.
         after: Option<Key>,
-        /// when to give this one up
+        /// Deadline for this member.
         until: Millis,
     },
-    /// over
     Done,
 }
 
@@ -44,13 +41,13 @@ impl Load {
 }
 
 impl Naming {
-    /// Asks the members for their data, those that serve first. [`Effect::Loaded`] follows when one has given
-    /// all, or when every member was asked once.
+    /// Starts the initial load, preferring serving members. [`Effect::Loaded`] follows when one has sent
+    /// complete data, or when every member was tried.
     pub fn load(&mut self, now: Millis) {
         self.ask_next(now, BTreeSet::new());
     }
 
-    /// Whether the first load is over.
+    /// Returns whether the initial load has finished.
     pub fn is_loaded(&self) -> bool {
         self.distro.as_ref().is_none_or(|distro| distro.load.is_done())
     }
@@ -80,8 +77,8 @@ impl Naming {
         }
     }
 
-    /// Another node asks for all data. A node that found nobody to load from knows all there is when those who
-    /// publish had the time to come back.
+    /// Sends a page of all data. A node that found no member to load from counts as complete once the restart
+    /// hold has passed.
     pub(super) fn page(&mut self, now: Millis, to: NodeId, after: Option<Key>) {
         let held = now < self.hold_until();
         let Some(distro) = &self.distro else { return };
@@ -112,7 +109,7 @@ impl Naming {
         next: Option<Key>,
         complete: bool,
     ) {
-        // Whatever comes is true, also when it comes late.
+        // Late pages are valid too.
         for record in records {
             self.merge(now, sender, record);
         }
@@ -131,7 +128,7 @@ impl Naming {
         if complete {
             distro.whole = true;
             tried.extend(distro.view.others.keys());
-            // It knows what is there, and this node knows it now: what this node remembers may be gone meanwhile.
+            // The sender's data is complete, so the last-known instances are obsolete.
             self.forget_all(now);
         }
         self.ask_next(now, tried);

@@ -1,4 +1,4 @@
-//! What another node's version of a publication changes here.
+//! Merges records received from other members.
 
 use super::Word;
 use crate::cluster::{Gone, Key, NodeId, Record, State, Version};
@@ -10,7 +10,7 @@ use crate::time::Millis;
 use std::sync::Arc;
 
 impl Naming {
-    /// Takes the record over if it is news. One that is older than what is here is answered with the newer one.
+    /// Applies the record if it is newer. If it is older, the sender gets the newer one.
     pub(super) fn merge(&mut self, now: Millis, from: NodeId, record: Record) {
         let Some(distro) = &mut self.distro else { return };
         let Record { key, version, state } = record;
@@ -19,7 +19,7 @@ impl Naming {
             tracing::error!(
                 from = from.0,
                 writer = version.node.0,
-                "a record of the far future was not taken: are the clocks right?"
+                "rejected a record with a timestamp far in the future; check the clocks"
             );
             return;
         }
@@ -58,7 +58,7 @@ impl Naming {
 
     fn merge_live(&mut self, now: Millis, key: &Key, version: Version, instances: Vec<Arc<Instance>>) {
         if !key.client.is_ephemeral() {
-            return; // persistent data are not Distro's (N337)
+            return; // Distro does not replicate persistent data (N337).
         }
         if self.is_a_ghost(key, version) {
             self.put(now, key, version, None);
@@ -74,7 +74,8 @@ impl Naming {
         }
     }
 
-    /// A connection that another node lists as ours, and that we do not have: it ended while nobody could be told.
+    /// Returns whether the record attributes a connection to this node that it does not have, because the
+    /// removal could not be replicated.
     fn is_a_ghost(&self, key: &Key, version: Version) -> bool {
         let Some(distro) = &self.distro else { return false };
         version.node == distro.id
@@ -90,7 +91,7 @@ impl Naming {
         }
     }
 
-    /// `alive`: the record says that its client was heard, wherever.
+    /// `alive` means that some member has received the client's heartbeat.
     fn put_synced(
         &mut self,
         now: Millis,
@@ -128,7 +129,7 @@ impl Naming {
         self.expect_beat_by(now, client, service, pulse);
     }
 
-    /// Puts this node's word over another's that a client is silent.
+    /// Overrides another member's expiry of a client that is alive here.
     fn object(&mut self, now: Millis, key: &Key) {
         if let Some(distro) = &mut self.distro {
             distro.counters.objections += 1;
@@ -137,7 +138,7 @@ impl Naming {
         self.changed(now, &key.service);
     }
 
-    /// Removes a publication by this node's own word.
+    /// Removes a publication on this node's own authority.
     pub(super) fn write_gone(&mut self, now: Millis, key: &Key) {
         if let Some(former) = self.registry.unpublish(now, &key.client, &key.service) {
             self.forget_target(&former);
@@ -155,7 +156,7 @@ impl Naming {
         self.registry.clients.get(client).is_some_and(|client| client.seen.heard() == Heard::Here)
     }
 
-    /// Whether this node itself hears the client, so that nobody else can call it silent.
+    /// Returns whether the client is connected to this node or recently sent it a heartbeat.
     pub(super) fn hears(&self, now: Millis, key: &Key) -> bool {
         let service = self.registry.services.get(&key.service);
         let Some(publication) = service.and_then(|service| service.publications.get(&key.client)) else {

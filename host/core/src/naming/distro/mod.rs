@@ -1,7 +1,7 @@
-//! Distro: the ephemeral publications of this node and of the others, kept equal. See [`crate::cluster`].
+//! Distro replication of ephemeral publications. See [`crate::cluster`].
 //!
-//! Every node takes every write. It stamps the write with a version and sends it to all others at once; what
-//! they send is merged. Nothing here runs in a node that is alone.
+//! Every node accepts writes, versions them and sends them to all others at once. Not used on a standalone
+//! node.
 
 mod inquiry;
 mod judge;
@@ -26,66 +26,66 @@ pub use judge::{CLIENT_EXPIRY, RECONNECT_GRACE};
 pub use load::LOAD_TIMEOUT;
 pub use verify::VERIFY_EVERY;
 
-/// How long beats are gathered for the member that judges their client, in milliseconds.
+/// How long heartbeats are batched before they are forwarded to their owner.
 const RENEW_DELAY: Millis = Millis::from_secs(1);
 
-/// What a node in a cluster knows beside its registry.
+/// Replication state of a cluster member.
 #[derive(Debug)]
 pub(super) struct Distro {
     id: NodeId,
     view: View,
     ring: BTreeSet<NodeId>,
     stamps: Stamps,
-    /// how far the date is ahead of the time that this node has lived through, in milliseconds
+    /// Wall-clock time minus this node's running time, in milliseconds.
     ahead: i64,
     ledger: Ledger,
     outboxes: BTreeMap<NodeId, Outbox>,
-    /// beats of clients that others judge: when they came
+    /// Arrival times of heartbeats from clients that other members own.
     heard: BTreeMap<Key, Millis>,
     renew_at: Option<Millis>,
-    /// overdue publications, with their silence, to ask the other members about at the end of this tick
+    /// Overdue publications and their silence, to be queried at the end of this tick.
     inquiries: Vec<(Key, Millis)>,
     verify_at: Option<Millis>,
     load: Load,
-    /// what it has was loaded from one that knew all there was
+    /// Whether the initial load came from a member with complete data.
     whole: bool,
-    /// writers that do not serve, since when
+    /// Writers that are not serving, and since when.
     absent: BTreeMap<NodeId, Millis>,
     sweep_at: Option<Millis>,
-    /// until when connections of this node's former life may still be listed
+    /// Until when connections from before this node's restart may stay listed.
     former_until: Option<Millis>,
     stale: StaleCopies,
     shutting_down: bool,
     counters: DistroCounters,
 }
 
-/// Numbers of what was exchanged with other nodes.
+/// Replication statistics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DistroCounters {
-    /// publications that are there, of all nodes
+    /// Live publications of all nodes.
     pub live: usize,
-    /// removals that are remembered
+    /// Retained tombstones.
     pub tombstones: usize,
-    /// publications that others have not acknowledged
+    /// Publications that other members have not acknowledged.
     pub unacknowledged: usize,
-    /// syncs that were repeated
+    /// Retried syncs.
     pub repeated: u64,
-    /// records that were news
+    /// Received records that were newer.
     pub merged: u64,
-    /// verifies that found a difference
+    /// Digest comparisons that found a difference.
     pub differences: u64,
-    /// removals by others that this node objected to, because it hears the client
+    /// Expiries by other members that this node overrode because the client is alive.
     pub objections: u64,
-    /// records with a time so far ahead that they were not believed
+    /// Records rejected for a timestamp too far in the future.
     pub disbelieved: u64,
 }
 
-/// Whose word a write is.
+/// The cause of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Word {
-    /// the client's: it registered, deregistered, or closed its connection
+    /// The client registered, deregistered or disconnected.
     Client,
-    /// this node's: it was silent for too long, or was heard again
+    /// This node saw a heartbeat time out or resume.
     Node,
 }
 
@@ -123,9 +123,9 @@ impl Distro {
         }
     }
 
-    /// Stamps a write of this node and has it sent to all others. The word of a client carries the time. What
-    /// a node finds out by itself comes right after what it found it out about: it never outdoes a word of the
-    /// client that has not arrived yet.
+    /// Versions a local write and queues it for all members. A client's write gets the current time. A node's
+    /// write gets the next version after the known one, so it never overrides a client's write that is still
+    /// in flight.
     fn write(&mut self, now: Millis, key: Key, word: Word, there: bool) -> Version {
         let known = self.ledger.get(&key).map(|entry| entry.version);
         let version = match (word, known) {
@@ -140,7 +140,7 @@ impl Distro {
         version
     }
 
-    /// The date at `now`.
+    /// Returns the wall-clock time at `now`.
     fn date(&self, now: Millis) -> Millis {
         Millis(now.0.saturating_add_signed(self.ahead))
     }
@@ -160,20 +160,20 @@ impl Distro {
 }
 
 impl Naming {
-    /// Makes this node a member of a cluster, under its id. To be called before anything is registered.
+    /// Enables replication under `id`. Call this before anything is registered.
     pub fn join(&mut self, id: NodeId) {
         self.distro = Some(Box::new(Distro::new(id)));
     }
 
-    /// Tells the date of `now`. Versions carry it, since it is what members have in common: each one's `now` lags by
-    /// what it stood still.
+    /// Sets the wall-clock time of `now`. Versions use it because each member's `now` excludes the time for
+    /// which it was stalled.
     pub fn set_date(&mut self, now: Millis, date: Millis) {
         if let Some(distro) = &mut self.distro {
             distro.ahead = date.0.wrapping_sub(now.0).cast_signed();
         }
     }
 
-    /// Numbers of the exchange with other nodes; none for a node that is alone.
+    /// Returns replication statistics, or `None` on a standalone node.
     pub fn distro_counters(&self) -> Option<DistroCounters> {
         let distro = self.distro.as_ref()?;
         let (live, tombstones) = distro.ledger.len();
@@ -186,7 +186,7 @@ impl Naming {
         })
     }
 
-    /// Takes in what another node says.
+    /// Handles a message from another member.
     pub fn receive(&mut self, now: Millis, from: NodeId, message: Message) {
         if self.distro.is_none() {
             return;
@@ -213,7 +213,7 @@ impl Naming {
         }
     }
 
-    /// The connection to `peer` is new: what it had not acknowledged on the former one is repeated at once.
+    /// Retries the sync in flight at once, after the connection to `peer` was re-established.
     pub fn linked(&mut self, peer: NodeId) {
         if let Some(outbox) = self.distro.as_mut().and_then(|distro| distro.outboxes.get_mut(&peer)) {
             outbox.repeat();
@@ -236,7 +236,8 @@ impl Naming {
         self.out.push(Effect::Send { to, message: Box::new(message) });
     }
 
-    /// Records a write to a publication, which is now as the registry says. A registration takes precedence over earlier ones.
+    /// Records a write that has been applied to the registry. A registration takes precedence over earlier
+    /// ones.
     pub(super) fn wrote(&mut self, now: Millis, client: &ClientId, service: &ServiceKey, word: Word) {
         if !client.is_ephemeral() {
             return;
@@ -260,7 +261,7 @@ impl Naming {
         }
     }
 
-    /// A client spoke without changing anything: whoever judges it is to know.
+    /// Queues a heartbeat for the client's owner, if that is another member.
     pub(super) fn heard(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
         if self.judges(client) {
             return;
@@ -271,7 +272,7 @@ impl Naming {
         }
     }
 
-    /// The part of a tick that a cluster needs.
+    /// Runs the replication timers.
     pub(super) fn distro_due(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         distro.outboxes.values_mut().for_each(|outbox| outbox.tick(now));
@@ -290,7 +291,7 @@ impl Naming {
         self.distro.as_ref()?.next_deadline()
     }
 
-    /// Tells the members who judge them of the clients that this node heard.
+    /// Forwards the queued heartbeats.
     fn pass_on(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         distro.renew_at = None;
@@ -299,7 +300,7 @@ impl Naming {
         self.renew(entries);
     }
 
-    /// Sends each entry to the member that judges its client.
+    /// Sends each entry to the owner of its client.
     fn renew(&mut self, entries: Vec<(Key, Millis)>) {
         let mut by_owner: BTreeMap<NodeId, Vec<(Key, Millis)>> = BTreeMap::new();
         for (key, age) in entries {
@@ -314,7 +315,7 @@ impl Naming {
         }
     }
 
-    /// Sends what waits to every member that has acknowledged the last sync.
+    /// Sends queued records to every member without a sync in flight.
     pub(super) fn sync(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         let registry = &self.registry;
@@ -338,7 +339,7 @@ impl Naming {
     }
 }
 
-/// The newest version of a publication; none when nothing is known of it any more.
+/// Returns the latest version of a publication, if it is still known.
 fn record(ledger: &Ledger, registry: &super::registry::Registry, key: &Key) -> Option<Record> {
     let entry = ledger.get(key)?;
     let state = match entry.gone {

@@ -24,11 +24,11 @@ const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct StaleCopies {
     suspects: BTreeMap<Key, Suspect>,
-    /// when the suspects are next asked about
+    /// Time of the next inquiry.
     pub(super) inquire_at: Option<Millis>,
-    /// copies whose member announced its shutdown, with the end of their reconnect grace
+    /// Copies whose member announced its shutdown, with the end of their reconnect grace.
     closed: BTreeMap<Key, Millis>,
-    /// services in which a client has just registered an instance that another client may publish, too
+    /// Services in which a client has just registered an instance that another client may publish, too.
     pub(super) contested: BTreeSet<ServiceKey>,
 }
 
@@ -160,7 +160,7 @@ impl Naming {
         }
     }
 
-    /// Asks about the suspects again, and removes those for which no member has answered.
+    /// Repeats the inquiries, and removes the suspects that no member has confirmed.
     pub(super) fn suspects_due(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         if distro.stale.inquire_at.is_none_or(|at| at > now) {
@@ -190,12 +190,12 @@ impl Naming {
         self.write_gone(now, key);
     }
 
-    /// Whether `client` is a connection to another member, or to this node before its restart.
+    /// Returns whether `client` is a connection to another member, or to this node before its restart.
     fn is_copy(&self, client: &ClientId) -> bool {
         matches!(client, ClientId::Connection(_)) && !self.is_here(client)
     }
 
-    /// Whether the member that wrote a copy does not serve. That includes this node before its restart.
+    /// Returns whether the writer of a copy is not serving. That includes this node before its restart.
     fn is_holder_down(&self, key: &Key) -> bool {
         let holder = self.live_version(key).zip(self.distro.as_ref());
         holder.is_some_and(|(version, distro)| !distro.view.serves(version.node))
@@ -207,11 +207,11 @@ impl Naming {
     }
 }
 
-/// Whether other clients have taken over a publication. `is_taken` says so of one instance, `is_taken_by_same_host` if that client
-/// connects from the same host as the publisher did.
+/// Returns whether other clients have taken over a publication. `is_taken` tests one instance;
+/// `is_taken_by_same_host` also requires the client to connect from the publisher's host.
 ///
-/// A batch is removed only as a whole, so a part of it is enough only in the second case: an SDK deregisters a part of a batch by
-/// registering the rest.
+/// A batch is removed only as a whole, so a partial match is enough only in the second case: an SDK
+/// deregisters part of a batch by registering the rest.
 fn is_superseded(
     instances: &[Arc<Instance>],
     is_taken: impl Fn(&Instance) -> bool,

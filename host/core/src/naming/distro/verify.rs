@@ -1,6 +1,6 @@
-//! Comparing what two nodes hold: a digest per writer, and details only where digests differ.
+//! Anti-entropy: members compare a digest per writer, and exchange versions only where digests differ.
 //!
-//! A node answers for what it wrote itself. What was written by a node that does not serve is compared by all.
+//! Each node sends the digest of its own writes, and those of writers that are not serving.
 
 use crate::cluster::ledger::{BUCKETS, Digest};
 use crate::cluster::message::MOST_KEYS;
@@ -10,7 +10,7 @@ use crate::naming::Naming;
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How often, in milliseconds. Source: Nacos `nacos.core.protocol.distro.data.verify.intervalMs`.
+/// Interval between comparisons. Source: Nacos `nacos.core.protocol.distro.data.verify.intervalMs`.
 pub const VERIFY_EVERY: Millis = Millis::from_secs(5);
 
 impl Naming {
@@ -23,7 +23,7 @@ impl Naming {
         if !distro.load.is_done() {
             return;
         }
-        // Also members of which this node holds nothing: their first write may have to come through a third member.
+        // Include members with no data here: their first write may have to arrive through a third member.
         let known = distro.ledger.writers().chain(distro.view.others.keys().copied());
         let absent = known.filter(|writer| !distro.view.serves(*writer));
         let writers: BTreeSet<NodeId> = absent.chain([distro.id]).collect();
@@ -36,7 +36,7 @@ impl Naming {
         }
     }
 
-    /// Another node says what it holds.
+    /// Compares another member's digests with the local ones.
     pub(super) fn verify(&mut self, from: NodeId, writers: &[(NodeId, Digest)]) {
         let Some(distro) = &mut self.distro else { return };
         let differs = |(writer, digest): &&(NodeId, Digest)| distro.ledger.digest(*writer) != *digest;
@@ -49,7 +49,7 @@ impl Naming {
         }
     }
 
-    /// Another node holds something else of `writer`: what do we hold in those buckets?
+    /// Sends the local versions in the buckets that differ.
     pub(super) fn differs(&mut self, from: NodeId, writer: NodeId, theirs: &[u64]) {
         let Some(distro) = &self.distro else { return };
         if theirs.len() != BUCKETS {
@@ -78,7 +78,7 @@ impl Naming {
         }
     }
 
-    /// All that another node holds of `writer` in some buckets: it gets what it lacks, and is asked for what we lack.
+    /// Sends the records that the other member lacks, and requests those that this node lacks.
     pub(super) fn versions(
         &mut self,
         from: NodeId,

@@ -1,9 +1,9 @@
-//! Checks of ephemeral instances, beside what their clients say.
+//! Health checks of ephemeral instances.
 
 use super::*;
 use crate::service::{CheckerSettings, ClusterSettings};
 
-/// Gives the cluster `DEFAULT` this checker.
+/// Sets the checker of the service cluster `DEFAULT`.
 fn set_checker(node: &mut Node, kind: &str) {
     let checker = CheckerSettings { kind: kind.into(), ..CheckerSettings::default() };
     let settings = ClusterSettings { checker, ..ClusterSettings::default() };
@@ -17,7 +17,7 @@ fn node() -> Node {
     node
 }
 
-/// Beats all the time, and has each check say this, until `end`.
+/// Sends heartbeats and completes every probe with `outcome`, until `end`.
 fn live(node: &mut Node, end: u64, outcome: Outcome) {
     let mut at = node.now.0;
     while at < end {

@@ -1,4 +1,4 @@
-//! Flap damping where it matters: what readers see of an instance that its checks turn again and again.
+//! Flap damping, as readers see it.
 
 use super::*;
 use crate::health::{Layer, Rule, Rules, Scope};
@@ -41,9 +41,9 @@ fn an_instance_that_flaps_is_held_until_it_is_steady() {
     assert_eq!(history, [Outcome::Passed, Outcome::FailedNow]);
     let free = node.now + left;
     while !says(&mut node, Outcome::Passed) {
-        assert!(node.now <= free + Millis::from_secs(5), "held for longer than was said");
+        assert!(node.now <= free + Millis::from_secs(5), "suppressed for longer than reported");
     }
-    assert!(node.now >= free, "let go before its time");
+    assert!(node.now >= free, "released too early");
     assert_eq!((node.naming.counters().damped, node.naming.counters().damped_total), (0, 1));
 }
 
@@ -90,6 +90,6 @@ fn what_other_members_do_not_see_is_no_flapping() {
     let state = node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap();
     assert!(
         state.damping.penalty(node.now, &explained.profile.damping()) > 0.5,
-        "a turn that they see is one"
+        "a confirmed failure adds a penalty"
     );
 }

@@ -1,4 +1,4 @@
-//! Persistent instances that this node may not dial.
+//! Persistent instances at addresses that this node may not probe.
 
 use super::*;
 
@@ -34,10 +34,10 @@ fn only_who_would_be_dialled_is_refused() {
     assert!(node.prepare(Instance { ip: "192.168.0.1".into(), ..persistent(80) }).is_ok());
     assert!(
         node.prepare(Instance { ip: "db.example".into(), ..persistent(80) }).is_ok(),
-        "judged when looked up"
+        "checked when resolved"
     );
     node.register(at(80));
-    assert_eq!(node.shown(), [(80, true)], "nobody dials an ephemeral one");
+    assert_eq!(node.shown(), [(80, true)], "ephemeral instances are not probed");
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! What an earlier run of the node knew.
+//! Last-known instances after a restart.
 
 use super::*;
 
 const WORD: Overlay = Overlay { enabled: None, weight: Some(7.0), metadata: Metadata::new() };
 
-/// A node that remembers these instances of `web`, and nothing else.
+/// Returns a node with these last-known instances of `web`.
 fn remembering(instances: Vec<Instance>) -> Node {
     let mut node = node();
     node.step(|naming, now| naming.remember(now, [(web(), instances)]));
@@ -56,7 +56,7 @@ fn who_registers_takes_the_place_of_the_twin_and_the_others_stay() {
     assert_eq!(node.shown(), [(80, true), (81, true)]);
     assert_eq!(node.published[&web()].instances[0].metadata.get("run"), Some("2"));
     assert_eq!(remembered(&node), 1);
-    // it is an instance like any other now
+    // It is an ordinary instance now.
     node.step(|naming, now| naming.disconnect(now, &ClientId::address(IP, 80, true)));
     assert_eq!(node.shown(), [(81, true)]);
 }

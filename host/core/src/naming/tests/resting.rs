@@ -1,4 +1,4 @@
-//! Targets that nobody checks.
+//! Targets whose checks are disabled.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What becomes of a check that passes an instance with a warning.
+//! Checks that pass with a warning.
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn node(metadata: &[(&str, &str)]) -> Node {
     node
 }
 
-/// What readers see of the instance, and how many have a warning, after a check has said this.
+/// Completes a probe, and returns the published warning and the number of targets with one.
 fn says(node: &mut Node, outcome: Outcome) -> (Option<String>, usize) {
     until_probe(node);
     node.report(outcome);
@@ -26,7 +26,7 @@ fn a_warning_is_counted_until_three_checks_come_without_one() {
     let mut node = node(&[]);
     assert_eq!(says(&mut node, Outcome::Passed), (None, 0));
     assert_eq!(says(&mut node, Outcome::Warning), (None, 1));
-    assert!(node.shown()[0].1, "a warning turns no instance");
+    assert!(node.shown()[0].1, "a warning does not change health");
     let after = [Outcome::Passed, Outcome::Inconclusive, Outcome::Passed, Outcome::Passed];
     assert_eq!(after.map(|outcome| says(&mut node, outcome).1), [1, 1, 1, 0]);
     says(&mut node, Outcome::Warning);

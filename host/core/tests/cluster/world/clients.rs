@@ -1,4 +1,4 @@
-//! Clients: some with beats over HTTP, to any node; some with a connection to one.
+//! Simulated clients: HTTP clients that send heartbeats to any node, and gRPC clients connected to one.
 
 use super::promises::{Promise, hold};
 use super::{Connected, Event, Http, Sabotage, World, service};
@@ -6,7 +6,7 @@ use muster_core::naming::{Beat, Subscription};
 use muster_core::{ClientId, Instance};
 
 impl World {
-    /// A node that serves and that a client on `side` can reach.
+    /// Returns a ready node that a client on `side` can reach.
     pub(super) fn any_node(&mut self, side: usize) -> Option<usize> {
         let first = self.up_to(self.plan.nodes as u64 - 1) as usize;
         let all = (0..self.plan.nodes).map(|step| (first + step) % self.plan.nodes);
@@ -28,17 +28,17 @@ impl World {
             let Http { id, services, .. } = &self.http[client];
             let (id, index) = (id.clone(), if client == 0 { 0 } else { 1 + self.random as usize % 3 });
             let key = service(index);
-            // the first client publishes the stable service and never stops
+            // The first client publishes the stable service and never stops.
             if client > 0 && services.contains(&index) {
                 self.http[client].services.remove(&index);
                 match self.up_to(3) {
-                    0 => self.http[client].alive = false, // it stops without a word
+                    0 => self.http[client].alive = false, // It stops without deregistering.
                     _ => drop(self.step(node, |naming, now| naming.deregister(now, &id, &key))),
                 }
                 if !self.http[client].alive {
                     self.http[client].services.clear();
                     self.http[client].alive = true;
-                    // another address, as after a new deployment
+                    // A new address, as after a deployment.
                     self.deployments += 1;
                     self.http[client].id = ClientId::address("10.0.9.9", self.deployments, true);
                 }
@@ -74,8 +74,8 @@ impl World {
         }
     }
 
-    /// On a good network nobody who beats is forgotten, whichever nodes crash: except what a node took just before
-    /// it crashed, or what has not travelled yet, or where all crashed.
+    /// On a healthy network, an instance with heartbeats is never unknown, unless its registration is still
+    /// in flight, its node crashed just after accepting it, or all nodes crashed.
     fn may_be_forgotten(&self, client: usize) {
         let since = self.http[client].since;
         let crashed = self.crashes.iter().any(|at| (since..since + 200).contains(at));
@@ -86,7 +86,7 @@ impl World {
         });
     }
 
-    /// Connects where there is no connection, and registers again; else changes something.
+    /// Reconnects and registers again if disconnected; otherwise changes a registration.
     pub(super) fn connection(&mut self, client: usize) {
         let lost = self.connected[client].node == usize::MAX;
         let wait = if lost { 500 } else { 2_000 + self.up_to(9_000) };

@@ -1,4 +1,4 @@
-//! The world of the simulation: nodes, the network between them, clients, targets of checks, and what must hold.
+//! The simulated world: nodes, network, clients, check targets and invariants.
 
 mod clients;
 mod network;
@@ -19,70 +19,70 @@ use std::sync::Arc;
 use targets::{Durable, Target};
 
 const BASE: u64 = 1_700_000_000_000;
-/// How long clients and the network misbehave.
+/// How long faults are injected.
 const STORM: u64 = 120_000;
-/// After the storm: reports, retries, verify.
+/// End of the time for reports, retries and anti-entropy after the faults.
 const HEALED: u64 = STORM + 45_000;
-/// The same when a node may have started with nobody to tell it what is there, as in a cluster that is younger than a
-/// hold: what it remembers is shown for a hold.
+/// The same when a node may have started without a complete member to load from, and so lists last-known
+/// instances for a restart hold.
 const HELD: u64 = STORM + 110_000;
-/// And connections of nodes that crashed are forgotten.
+/// By now the connections of crashed nodes have expired too.
 const SETTLED: u64 = HELD + 200_000;
-/// How long what happens at this moment (an expiry, say) may be on its way to others.
+/// Maximum time for a change to reach the other nodes.
 const UNDER_WAY: u64 = 200;
-/// A report without an answer has failed.
+/// Timeout of a liveness report.
 const REPORT_DEADLINE: u64 = 3_000;
 
-/// What happens to a world.
+/// The faults to inject.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     pub(crate) nodes: usize,
-    /// packets of a hundred that are lost, while the storm lasts
+    /// Packet loss in percent.
     pub(crate) loss: u64,
     pub(crate) partitions: bool,
-    /// one link between two nodes is broken at a time; clients reach all nodes
+    /// One link between two nodes is broken at a time; clients reach all nodes.
     pub(crate) broken_links: bool,
     pub(crate) crashes: bool,
-    /// half of the crashes are graceful shutdowns, and clients that reconnect deregister some of their instances
+    /// Half of the crashes are graceful shutdowns, and reconnecting clients deregister some instances.
     pub(crate) failovers: bool,
-    /// now and then all nodes crash at the same time
+    /// All nodes sometimes crash together.
     pub(crate) blackouts: bool,
-    /// how far the clocks of two nodes may be apart, in milliseconds
+    /// Maximum clock skew, in milliseconds.
     pub(crate) skew: u64,
-    /// the first node finds every target dead while the storm lasts, and all ask two others
+    /// Every probe of the first node fails, and all nodes ask for two second opinions.
     pub(crate) blind: bool,
-    /// what is done wrong on purpose, so that a promise breaks
+    /// A deliberate bug that must violate an invariant.
     pub(crate) sabotage: Option<Sabotage>,
 }
 
-/// What a broken Muster would do. Each breaks a promise, which shows that somebody looks.
+/// Deliberate bugs, which show that each invariant is really checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sabotage {
-    /// a registration is acknowledged and not made
+    /// A registration is acknowledged but not applied.
     DropsAWrite,
-    /// what the first node knows stays with it, from the end of the storm on
+    /// The first node sends no data after the fault period.
     KeepsToItself,
-    /// the first node believes to be alone
+    /// The first node sees no other members.
     BelievesToBeAlone,
-    /// a list is published a second time
+    /// A snapshot is published twice.
     PublishesTwice,
-    /// after a restart nothing is remembered
+    /// Last-known instances are not restored.
     ForgetsLists,
-    /// somebody who is not there is responsible for a part
+    /// A nonexistent member owns a share of the clients.
     CountsAGhost,
-    /// a turn of health is not written
+    /// Health transitions are not stored.
     DropsFlips,
-    /// a broken check counts as a failed one
+    /// A plugin fault counts as a failed check.
     CountsBrokenChecks,
-    /// other members have no opinion
+    /// Second opinions are inconclusive.
     HearsNoOpinions,
-    /// what is done is to be done again at once
+    /// Timers are always due.
     NeverDone,
-    /// no member is asked before a client is declared silent
+    /// Clients expire without an inquiry.
     DropsInquiries,
-    /// a client that reconnects is acknowledged, and its former registration stays
+    /// A re-registration is acknowledged, but the previous one stays.
     DropsAnUpdate,
-    /// a deregistration affects only the connection that sends it
+    /// A deregistration affects only the connection that sends it.
     IgnoresTheDeregisteredAddress,
 }
 
@@ -98,7 +98,7 @@ enum Event {
         to: usize,
         packet: Packet,
     },
-    /// a report fails unless it was answered
+    /// A report times out unless it got a response.
     Deadline {
         node: usize,
         to: usize,
@@ -135,32 +135,30 @@ struct Node {
     members: Members,
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
     skew: u64,
-    /// when it was started, which tells its runs apart
+    /// Start time, which identifies the incarnation.
     started: u64,
     ready: bool,
-    /// reports under way
+    /// Reports in flight.
     calls: BTreeSet<u64>,
 }
 
-/// A client that speaks HTTP: any node, one address, beats.
 struct Http {
     id: ClientId,
     side: usize,
     alive: bool,
     services: BTreeSet<usize>,
-    /// when it last registered
+    /// Time of its last registration.
     since: u64,
 }
 
-/// A client with a connection to one node.
 struct Connected {
     port: u16,
     id: ClientId,
     node: usize,
-    /// counts its connections; it is the weight of the instances that it registers
+    /// Counts its connections, and is the weight of the instances that it registers.
     life: u64,
     services: BTreeSet<usize>,
-    /// when it last registered in each service, or deregistered
+    /// Time of its last registration or deregistration in each service.
     written: BTreeMap<usize, u64>,
 }
 
@@ -169,11 +167,11 @@ pub(crate) struct World {
     random: u64,
     now: u64,
     nodes: Vec<Option<Node>>,
-    /// what each node that crashed had on its disk: its lists
+    /// The lists that each crashed node had on disk.
     remembered: Vec<Vec<(ServiceKey, Vec<Instance>)>>,
-    /// which part of the network a node is in
+    /// The partition of each node.
     side: Vec<usize>,
-    /// two nodes that cannot reach each other
+    /// Two nodes that cannot reach each other.
     broken_link: Option<[usize; 2]>,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
@@ -181,10 +179,10 @@ pub(crate) struct World {
     http: Vec<Http>,
     connected: Vec<Connected>,
     calls: u64,
-    /// addresses that were given to clients so far
+    /// Number of addresses given to clients.
     deployments: u16,
     crashes: Vec<u64>,
-    /// pushes of empty lists of a service that somebody has been publishing all the time
+    /// A service that always has a provider.
     stable: ServiceKey,
     durable: Durable,
     targets: BTreeMap<String, Target>,
@@ -194,7 +192,7 @@ fn service(index: usize) -> ServiceKey {
     ServiceKey::new("", "", &format!("s{index}"))
 }
 
-/// Of the persistent instances.
+/// Returns the service of the persistent instances.
 fn db() -> ServiceKey {
     ServiceKey::new("", "", "db")
 }

@@ -1,4 +1,4 @@
-//! The network between nodes, and the weather: what is lost, cut and crashes.
+//! The simulated network and its faults.
 
 use super::{Event, Packet, REPORT_DEADLINE, Sabotage, World, address};
 use muster_core::cluster::{Message, NodeId};
@@ -94,7 +94,7 @@ impl World {
             self.crash(node, if self.plan.failovers { 60_000 } else { 25_000 });
         }
         let all_serve = running == self.plan.nodes;
-        // once the first client has registered, and while there is time for it to come back
+        // Only after the first client has registered.
         if self.plan.blackouts && all_serve && self.http[0].services.contains(&0) {
             (0..self.plan.nodes).for_each(|node| self.crash(node, 2_000));
         }
@@ -121,7 +121,6 @@ impl World {
         }
     }
 
-    /// A report was not answered in time, or not at all.
     pub(super) fn unanswered(&mut self, node: usize, to: usize, call: u64, reason: &'static str) {
         if let Some(known) = &mut self.nodes[node]
             && known.calls.remove(&call)

@@ -1,4 +1,4 @@
-//! Nodes: what the shell around the rules does.
+//! Simulated nodes, which execute the effects of the naming state.
 
 use super::promises::{Promise, hold};
 use super::{BASE, Event, Node, Packet, REPORT_DEADLINE, Sabotage, World, address};
@@ -8,11 +8,10 @@ use muster_core::naming::{Effect, Naming, Options};
 use muster_core::{Instance, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Nobody has this id.
 const GHOST: NodeId = NodeId(99);
 
 impl World {
-    /// When it is on a node's clock; on that of the world while it is down.
+    /// Returns a node's clock, or the world's while the node is down.
     pub(super) fn time(&self, node: usize) -> Millis {
         self.millis(self.nodes[node].as_ref().map_or(0, |node| node.skew))
     }
@@ -49,7 +48,7 @@ impl World {
         };
         self.nodes[node] = Some(fresh);
         self.recall(node);
-        // as the shell does: reach everybody once, then load
+        // Like a real node: contact every member once, then load.
         for to in (0..self.plan.nodes).filter(|to| *to != node) {
             self.report(node, to);
         }
@@ -83,7 +82,7 @@ impl World {
             let again = 500 + self.up_to(3_000);
             self.at(again, Event::Connection(client));
         }
-        // links to it break: the others notice at once that they are refused
+        // The others get "connection refused" at once.
         for other in (0..self.plan.nodes).filter(|other| *other != node) {
             self.report(other, node);
         }
@@ -157,7 +156,7 @@ impl World {
         self.step(node, |naming, now| naming.set_view(now, view));
     }
 
-    /// When a node has something to do, in the world's time.
+    /// Returns a node's next deadline, in the world's time.
     pub(super) fn deadline(&self, node: usize) -> Option<u64> {
         if self.sabotaged(Sabotage::NeverDone) {
             return Some(self.now);

@@ -1,15 +1,16 @@
-//! What must hold, by name, and where each is promised.
+//! The invariants of the simulation, and where each is specified.
 
 use super::{Sabotage, UNDER_WAY, World, db, service};
 use muster_core::cluster::owner;
 use muster_core::naming::ServiceSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long after the storm a target may wait for its next check: the longest interval (5 s) and its jitter twice.
+/// Maximum wait for a target's next probe: the longest interval (5 s) and twice its jitter.
 const CHECKED_WITHIN: u64 = 15_000;
-/// How long the inquiries about a stale copy take (3 s), and the removal on its way to the others.
+/// Time for the inquiries about a stale copy (3 s) and for its removal to propagate.
 const STALE_COPY_REMOVED_WITHIN: u64 = 4_000 + UNDER_WAY;
-/// How long before a timeout the last inquiry is sent. A registration after that may cross the timeout of the former one.
+/// How long before a timeout the last inquiry is sent. A later registration may cross the timeout of the
+/// previous one.
 const LAST_INQUIRY: u64 = 1_500 + UNDER_WAY;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +53,7 @@ impl Promise {
     }
 }
 
-/// Fails with the name of the promise and its source unless it holds.
+/// Panics with the invariant's name and source unless it holds.
 #[track_caller]
 pub(super) fn hold(promise: Promise, holds: bool, detail: impl FnOnce() -> String) {
     assert!(holds, "{promise:?} is broken ({}): {}", promise.source(), detail());
@@ -68,7 +69,7 @@ impl World {
         lists.filter(|(_, hosts): &(String, Vec<(String, bool)>)| !hosts.is_empty()).collect()
     }
 
-    /// All nodes show the same and hold as many publications.
+    /// Asserts that all nodes list the same instances and hold the same number of publications.
     pub(super) fn become_equal(&mut self) {
         let until = self.now + UNDER_WAY;
         while self.now < until && (1..self.plan.nodes).any(|node| self.listed(node) != self.listed(0)) {
@@ -86,7 +87,7 @@ impl World {
         hold(Promise::Convergence, counts.len() == 1, || format!("publications at {}: {counts:?}", self.now));
     }
 
-    /// What the first node lists is what the clients said, no more and no less.
+    /// Asserts that the first node lists exactly what the clients registered.
     pub(super) fn all_as_the_clients_said(&self) {
         let mut expected: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         let http = self.http.iter().map(|client| {
@@ -112,7 +113,7 @@ impl World {
         });
     }
 
-    /// Every target is checked by somebody, and its health is what it is.
+    /// Asserts that every target is probed and listed with its actual health.
     pub(super) fn targets_are_as_they_are(&self) {
         let stored: BTreeMap<String, bool> =
             self.listed(0).remove(&db().to_string()).unwrap_or_default().into_iter().collect();
@@ -129,7 +130,7 @@ impl World {
         }
     }
 
-    /// Nobody else with the same members in mind checked the target since it has had them in mind.
+    /// Asserts that no other node with the same membership view has probed the target under that view.
     pub(super) fn one_owner(&mut self, node: usize, address: &str) {
         let Some(ring) = self.ring(node) else { return };
         let Some(target) = self.targets.get(address) else { return };
@@ -144,7 +145,7 @@ impl World {
         }
     }
 
-    /// Whoever asks a node that serves is shown the service that somebody has published all the time.
+    /// Asserts that every ready node lists the service that always has a provider.
     pub(super) fn the_stable_service_is_listed(&self) {
         let first = &self.http[0];
         if self.is_network_faulty() || !first.services.contains(&0) || self.now < first.since + UNDER_WAY {
@@ -157,7 +158,8 @@ impl World {
         }
     }
 
-    /// No node lists an instance as unhealthy whose heartbeats are acknowledged, while all nodes are connected through others.
+    /// Asserts that an instance with acknowledged heartbeats is healthy, while all nodes are at least
+    /// indirectly connected.
     pub(super) fn beating_instances_are_healthy(&self, node: usize, list: &ServiceSnapshot) {
         if self.plan.partitions || self.plan.loss > 0 || self.plan.crashes || self.plan.blackouts {
             return;
@@ -172,7 +174,8 @@ impl World {
         }
     }
 
-    /// Every node that serves lists what a client last registered, over whichever connection, and not what it deregistered.
+    /// Asserts that every ready node lists each client's latest registration, and nothing that it
+    /// deregistered.
     pub(super) fn connections_are_listed_as_acknowledged(&self) {
         if !self.plan.failovers {
             return;

@@ -1,4 +1,4 @@
-//! Persistent instances: a log that stands for Raft, who checks them, and how they really are.
+//! Persistent instances: a model of Raft, and simulated health checks.
 
 use super::promises::{Promise, hold};
 use super::{BASE, Event, Sabotage, World, db};
@@ -10,25 +10,26 @@ use muster_core::persist::{Change, Command, MemoryRows};
 use muster_core::plugin::{Outcome, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many persistent instances there are. The first five never go down; checks of the very first are often broken.
+/// Number of persistent instances. The first five never fail; the checker of the first often has faults.
 const TARGETS: u16 = 8;
 
-/// What Raft promises, and no more: one order of writes, taken where most nodes are, followed by each at its own pace.
+/// Only what Raft guarantees: a total order of writes, accepted by a quorum and applied by each node at its
+/// own pace.
 #[derive(Default)]
 pub(super) struct Durable {
     rows: MemoryRows,
     log: Vec<Vec<Change>>,
-    /// how much of it each node has on its disk
+    /// Number of entries that each node has applied.
     pub(super) applied: BTreeMap<usize, usize>,
     pub(super) acknowledged: BTreeSet<String>,
 }
 
-/// How an instance really is.
+/// The actual state of a target.
 pub(super) struct Target {
     pub(super) up: bool,
-    /// it was never down
+    /// It never fails.
     steady: bool,
-    /// when each node checked it last, and which members it had in mind
+    /// When each node last probed it, and with which membership view.
     pub(super) checked: Vec<(u64, BTreeSet<NodeId>)>,
 }
 
@@ -47,7 +48,7 @@ impl World {
         }
     }
 
-    /// Somebody registers a persistent instance through any node until that is acknowledged.
+    /// Registers a persistent instance through any node, retrying until it is acknowledged.
     pub(super) fn store(&mut self, port: u16) {
         let again = 500 + self.up_to(1_000);
         let side = self.up_to(1) as usize;
@@ -62,7 +63,7 @@ impl World {
         }
     }
 
-    /// Writes, if this node reaches most of all nodes; now and then it never hears that it did.
+    /// Commits a write if this node has a quorum. The acknowledgement is sometimes lost.
     pub(super) fn propose(&mut self, node: usize, command: &Command) -> bool {
         let reached = |other: &usize| self.nodes[*other].is_some() && !self.cut(node, *other);
         let reached: Vec<usize> = (0..self.plan.nodes).filter(reached).collect();
@@ -78,7 +79,7 @@ impl World {
         !(self.stormy() && self.up_to(9) == 0)
     }
 
-    /// Takes in what is new in the log, if the one who has it can be reached.
+    /// Applies new entries, if their source is reachable.
     pub(super) fn follow(&mut self, node: usize, from: usize) {
         if self.nodes[node].is_some() && !self.cut(node, from) {
             self.apply_to(node, self.durable.log.len());
@@ -92,13 +93,13 @@ impl World {
         }
     }
 
-    /// What it has on its disk, at its start.
+    /// Replays the stored entries at startup.
     pub(super) fn recall(&mut self, node: usize) {
         let end = self.durable.applied.insert(node, 0).unwrap_or_default();
         self.apply_to(node, end);
     }
 
-    /// Whoever was away catches up.
+    /// Brings lagging nodes up to date.
     pub(super) fn catch_up(&mut self) {
         let reaches_most = |node: &usize| {
             (0..self.plan.nodes).filter(|other| !self.cut(*node, *other)).count() * 2 > self.plan.nodes
@@ -111,7 +112,7 @@ impl World {
         }
     }
 
-    /// Some go down and come back.
+    /// Takes some targets down or up.
     pub(super) fn turn_targets(&mut self) {
         for port in 0..TARGETS {
             let turns = self.up_to(2) == 0;
@@ -120,7 +121,7 @@ impl World {
         }
     }
 
-    /// A check leads to a verdict some time later.
+    /// Starts a probe, whose verdict arrives later.
     pub(super) fn probe(&mut self, node: usize, job: &ProbeJob) {
         let address = format!("{}:{}", job.target.address, job.target.port);
         self.one_owner(node, &address);
@@ -135,7 +136,7 @@ impl World {
         self.at(delay, Event::Probed { node, life, id: job.id, outcome });
     }
 
-    /// What a node sees of a target. The first node may be blind, and checks of the first target may be broken.
+    /// Returns a node's verdict on a target, with the injected faults.
     fn seen(&mut self, node: usize, address: &str) -> Outcome {
         let broken = address == at_port(0) && self.up_to(2) > 0;
         if broken {
@@ -153,7 +154,7 @@ impl World {
         self.step(node, |naming, now| naming.probed(now, id, report));
     }
 
-    /// Others look, too; whoever cannot be reached has no opinion.
+    /// Collects second opinions. An unreachable member is inconclusive.
     pub(super) fn ask(&mut self, node: usize, job: &ProbeJob, members: &[NodeId]) {
         let address = format!("{}:{}", job.target.address, job.target.port);
         let mut outcomes = Vec::new();
@@ -170,7 +171,6 @@ impl World {
         self.at(delay, Event::Opinions { node, life, id: job.id, outcomes });
     }
 
-    /// What a list says of instances that were never down.
     pub(super) fn steady_ones_are_healthy(&self, listed: &Instances) {
         for instance in listed {
             let steady = |target: &&Target| target.steady;
@@ -188,18 +188,17 @@ impl World {
         }
     }
 
-    /// The members that a node has in mind; none while it is down.
+    /// Returns a node's membership view, or `None` while it is down.
     pub(super) fn ring(&self, node: usize) -> Option<BTreeSet<NodeId>> {
         let known = self.nodes[node].as_ref()?;
         Some(known.members.view().ring(NodeId(node as u64 + 1)))
     }
 
-    /// Tells the runs of a node apart.
     pub(super) fn life(&self, node: usize) -> u64 {
         self.nodes[node].as_ref().map_or(0, |node| node.started)
     }
 
-    /// A durable write that the rules ask for.
+    /// Executes a proposal of the naming state.
     pub(super) fn proposed(&mut self, node: usize, command: &Command) {
         if !self.sabotaged(Sabotage::DropsFlips) {
             self.propose(node, command);

@@ -1,4 +1,4 @@
-//! What is waiting to be sent to a connection, and what was sent and is not yet acknowledged.
+//! A connection's pending and unacknowledged messages.
 
 use super::Connection;
 use crate::grpc::payload::Payload;
@@ -11,16 +11,16 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::task::Waker;
 
-/// Messages without a place that may wait; one more closes the connection. All patterns of a node with all their services
-/// make 1,000.
+/// Maximum number of queued messages without a key; exceeding it closes the connection. All patterns of a
+/// node with all their services need 1,000.
 pub(super) const QUEUE: usize = 4_096;
 
-/// Of several messages for one place that wait, only the newest is sent.
+/// Coalescing key: of several pending pushes with the same key, only the newest is sent.
 pub type Place = ArcStr;
 
-/// A message of the server whose answer is awaited. Shared by all connections that are sent the same.
+/// A server-initiated request that the client must acknowledge. Shared by all its recipients.
 pub trait Question: Debug + Send + Sync {
-    /// What goes over the wire with the number `id`, in two pieces: the second one is the same bytes for all.
+    /// Encodes the request with the given `id` in two parts. The second is identical for all recipients.
     fn framed(&self, id: u64, to: &Connection) -> (Bytes, Bytes);
 
     /// Returns whether it is withheld once the client's login has ended. Only connection management is not.
@@ -28,36 +28,36 @@ pub trait Question: Debug + Send + Sync {
         true
     }
 
-    /// The client took it, so long after what it tells of.
+    /// Called when the client acknowledges the request, with the time since the change that it reports.
     fn taken(&self, _by: &Arc<Connection>, _after: Millis) {}
 
-    /// The client did not take it, or did not say so in time.
+    /// Called when the client rejects the request or does not acknowledge it in time.
     fn not_taken<'a>(self: Arc<Self>, by: &'a Arc<Connection>) -> BoxFuture<'a, ()>;
 }
 
-/// The messages of one connection. Bounded: a place for each subject, and a short queue.
+/// Outgoing messages of one connection: at most one push per key, and a bounded queue.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     queue: VecDeque<Message>,
-    /// places in the order they became due
+    /// Keys in the order in which they became due.
     due: VecDeque<Place>,
     placed: HashMap<Place, Waiting>,
     unacknowledged: BTreeMap<u64, Sent>,
-    /// those of them that have a place: a gateway is sent thousands before it answers the first
+    /// Ids of unacknowledged pushes by key. A gateway receives thousands before it acknowledges the first.
     ids: HashMap<Place, u64>,
     next_id: u64,
     waker: Option<Waker>,
-    /// since when something waits of which nothing was taken
+    /// Since when pending messages have made no progress.
     blocked: Option<Millis>,
     closed: bool,
 }
 
-/// A message without a place.
+/// A message without a coalescing key.
 #[derive(Debug)]
 pub(in crate::grpc) enum Message {
-    /// sent as it is, nothing is answered
+    /// Needs no acknowledgement.
     Plain(Payload),
-    /// sent with an id, of which the answer is awaited
+    /// Sent with an id, and must be acknowledged.
     Asked(Arc<dyn Question>),
 }
 
@@ -67,29 +67,27 @@ struct Waiting {
     since: Millis,
 }
 
-/// A message that was handed to the transport and not yet acknowledged.
+/// A request that was handed to the transport and is not yet acknowledged.
 #[derive(Clone, Debug)]
 pub(in crate::grpc) struct Sent {
-    /// what it was
     pub question: Arc<dyn Question>,
     place: Option<Place>,
-    /// when it was handed over
     pub at: Millis,
-    /// when the change happened that it tells of
+    /// Time of the change that it reports.
     pub since: Millis,
 }
 
-/// The next thing to send.
+/// The next message to send.
 #[derive(Debug)]
 pub(in crate::grpc) enum Outgoing {
-    /// as it is
+    /// Needs no acknowledgement.
     Plain(Payload),
-    /// with an id
+    /// A request and its id.
     Asked(u64, Arc<dyn Question>),
 }
 
 impl Outbox {
-    /// Queues a message; false when there are thousands already.
+    /// Queues a message. Returns `false` if the queue is full.
     pub(super) fn send(&mut self, now: Millis, message: Message) -> bool {
         if self.closed {
             return true;
@@ -102,7 +100,8 @@ impl Outbox {
         true
     }
 
-    /// Puts the newest message into its place. `since`: when the change happened that it tells of.
+    /// Queues a push, replacing any pending one with the same key. `since` is the time of the change that it
+    /// reports.
     pub(super) fn push(&mut self, now: Millis, place: Place, question: Arc<dyn Question>, since: Millis) {
         if self.closed {
             return;
@@ -114,7 +113,7 @@ impl Outbox {
         self.filled(now);
     }
 
-    /// The next thing to send; remembers whom to wake when there is none. None after a close.
+    /// Returns the next message, `Some(None)` once closed, or `None` after registering `waker`.
     pub(super) fn next(&mut self, now: impl FnOnce() -> Millis, waker: &Waker) -> Option<Option<Outgoing>> {
         if self.closed {
             return Some(None);
@@ -128,7 +127,7 @@ impl Outbox {
         None
     }
 
-    /// Completes the message `id`; none when nobody waits for it.
+    /// Completes the request `id`. Returns `None` if it is not pending.
     pub(super) fn acknowledged(&mut self, id: u64) -> Option<Sent> {
         let sent = self.unacknowledged.remove(&id)?;
         if let Some(place) = &sent.place {
@@ -137,19 +136,19 @@ impl Outbox {
         Some(sent)
     }
 
-    /// Takes out the messages that nobody acknowledged within `patience`.
+    /// Removes and returns the requests that were not acknowledged within `timeout`.
     pub(super) fn overdue(&mut self, now: Millis, patience: Millis) -> Vec<Sent> {
         let late = self.unacknowledged.iter().take_while(|(_, sent)| now.since(sent.at) >= patience);
         let late: Vec<u64> = late.map(|(id, _)| *id).collect();
         late.into_iter().filter_map(|id| self.acknowledged(id)).collect()
     }
 
-    /// Since when something waits of which nothing was taken.
+    /// Returns since when pending messages have made no progress.
     pub(super) fn blocked(&self) -> Option<Millis> {
         self.blocked
     }
 
-    /// Ends the stream and forgets what was waiting.
+    /// Ends the stream and discards pending messages.
     pub(super) fn shut(&mut self) {
         self.queue = VecDeque::new();
         self.due = VecDeque::new();
@@ -192,7 +191,7 @@ impl Outbox {
         Some(Outgoing::Asked(self.await_answer(sent), question))
     }
 
-    /// Gives out the next id. A newer message takes the place of an older one that nobody answered.
+    /// Assigns the next id and tracks the request. It supersedes an unacknowledged push with the same key.
     fn await_answer(&mut self, sent: Sent) -> u64 {
         self.next_id += 1;
         if let Some(older) = sent.place.clone().and_then(|place| self.ids.insert(place, self.next_id)) {

@@ -3,7 +3,7 @@ use super::*;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-/// A message that says which revision it is of.
+/// A push that carries its revision.
 #[derive(Debug)]
 struct Told(u64);
 

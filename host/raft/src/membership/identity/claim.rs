@@ -3,45 +3,45 @@
 use crate::membership::group::Group;
 use serde::{Deserialize, Serialize};
 
-/// One start of a store.
+/// Identifies one start of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Life(pub(super) u64);
 
 impl Life {
     pub(super) fn draw() -> Self {
-        // below 2^53: every reader of JSON keeps all digits
+        // Below 2^53, to stay exact in JSON.
         Self(rand::random_range(1..1 << 53))
     }
 }
 
-/// Who a member says it is, to be told to each other member at the beginning of a connection.
+/// The identity that a member presents at the start of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// its id
+    /// Node id.
     pub node: u64,
-    /// this start of it
+    /// Current incarnation.
     pub life: Life,
-    /// the starts before, the newest last
+    /// Previous incarnations, oldest first.
     pub former: Vec<Life>,
-    /// the group that it belongs to
+    /// The group that it belongs to.
     pub group: Option<Group>,
-    /// index of the last entry that it has
+    /// Index of its last log entry.
     pub last_log: Option<u64>,
 }
 
-/// Why a member is not taken for whom it claims to be. Its data are not used, and not changed.
+/// Why a member's identity is rejected. Its data is neither used nor changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
-    /// Somebody else lives this life.
+    /// Another running node has the same id.
     #[error(
         "another running node has the same member id, so one of the two data directories is a copy (or both were standalone \
          nodes with the same node.id). Find the other node with `muster status`, stop the one that runs on the copy, and \
          restart this one if it is the original. Do not delete either directory"
     )]
     Taken,
-    /// Other members have seen this member do what its data know nothing of.
+    /// The data directory is older than peers have seen it.
     #[error(
         "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
          back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
@@ -49,7 +49,7 @@ pub enum Refusal {
          an empty one. Without such a leader keep it: it may hold the last copy of the data"
     )]
     Outdated,
-    /// It was a member once.
+    /// The member was removed.
     #[error(
         "this member was taken out of the group{}. Its data directory is left as it is. Start the node with the directory \
          of the member that has its place; or, if `muster status` shows a leader among the other members, move this one aside \
@@ -57,7 +57,7 @@ pub enum Refusal {
         successor(*by)
     )]
     Replaced {
-        /// who has its place now
+        /// The member that replaced it.
         by: Option<u64>,
     },
 }
@@ -66,19 +66,19 @@ fn successor(by: Option<u64>) -> String {
     by.map_or_else(String::new, |by| format!(", and member {by} has its place"))
 }
 
-/// Why a connection is not made.
+/// Error verifying a peer's identity.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Unrecognised {
-    /// The other end has to be told.
+    /// The peer is rejected and must be notified.
     #[error("{0}")]
     Refused(Refusal),
-    /// It has the id of this very member: one of the two is a copy, and the others know which.
+    /// The peer has this member's id. One is a copy; the other members know which.
     #[error("it has the id of this member")]
     Itself,
-    /// It cannot be said yet; the next attempt may find out.
-    #[error("it cannot be said yet whether a former connection of this member still lives")]
+    /// Undecided; retry later.
+    #[error("cannot tell yet whether an earlier connection of this member is still alive")]
     Unsettled,
-    /// What was found out could not be written down.
+    /// The result could not be persisted.
     #[error("{0}")]
     Storage(String),
 }

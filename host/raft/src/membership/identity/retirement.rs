@@ -8,27 +8,26 @@ use redb::{ReadTransaction, WriteTransaction};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Members that were taken out and are remembered.
 const RETIRED_MOST: usize = 1_000;
 
-/// How far the leader has seen the log of a member reach; nothing on other members.
+/// A member's replication progress, known only on the leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Replicated {
-    /// the last entry that the member has acknowledged
+    /// The last entry that the member has acknowledged.
     pub(crate) matched: Option<u64>,
-    /// the last of these that is known to be committed, which no later leader takes back
+    /// The last matched entry known to be committed, which no later leader can truncate.
     pub(crate) committed: Option<u64>,
 }
 
-/// A member that was taken out.
+/// A removed member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct RetiredRecord {
     address: String,
-    /// the entry that took it out
+    /// Index of the entry that removed it.
     index: u64,
 }
 
-/// Whether `node` was taken out, and who has its address now.
+/// Returns `Some` if `node` was removed, with the member that now has its address.
 pub(super) fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Option<NodeId>>, TxnError> {
     let all: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
     let Some(retired) = all.get(&node) else { return Ok(None) };
@@ -37,7 +36,7 @@ pub(super) fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Opti
     Ok(Some(members.into_iter().find(|member| member.address == retired.address).map(|member| member.id)))
 }
 
-/// Remembers who is a member no longer.
+/// Records removed members.
 pub(crate) fn retire(
     txn: &WriteTransaction,
     before: &MembershipRecord,

@@ -1,4 +1,4 @@
-//! The rows, some of which are late: reading them all the same, and writing them.
+//! Reads through and flushes the write-back cache.
 
 use super::{Db, DbError, TxnError, put_meta};
 use crate::schema::tables::{ROWS, meta, numbered};
@@ -9,7 +9,7 @@ use redb::{CursorError, Durability, ReadableDatabase, WriteTransaction};
 use std::ops::Bound;
 
 impl Db {
-    /// Runs `work` on all rows as they are.
+    /// Runs `work` on the latest rows, including dirty ones.
     pub(crate) fn rows<T>(
         &self,
         work: impl FnOnce(&LatestRows<'_>) -> Result<T, TxnError>,
@@ -25,7 +25,7 @@ impl Db {
         if let Some(found) = waiting.rows.get(key) {
             return Ok(found.clone());
         }
-        // What does not wait now is in this view, and whoever has rows to add need not wait for the disk.
+        // Clean rows are in this transaction. Release the cache so that writers need not wait for the disk.
         let txn = self.with(|database| Ok(database.begin_read()?))?;
         drop(waiting);
         let read = || {
@@ -35,12 +35,11 @@ impl Db {
         read().map_err(|error| self.name(error))
     }
 
-    /// Waits until nobody else applies entries.
     pub(crate) fn turn(&self) -> Turn<'_> {
         self.late.turn()
     }
 
-    /// Takes over what entries have left. Where that is much it is written, together with all that waits.
+    /// Adds applied rows to the cache, or flushes if they do not fit.
     pub(crate) fn apply(&self, turn: &Turn<'_>, new: Applying) -> Result<(), DbError> {
         match self.late.add(turn, new) {
             Some(much) => self.write_late(turn, Some(much), |_| Ok(())),
@@ -48,8 +47,7 @@ impl Db {
         }
     }
 
-    /// Writes all that waits, then `new`, and does what has to come with it, in one transaction. Where that fails, `new` was
-    /// never there.
+    /// Writes the dirty rows and `new`, and runs `also`, in one transaction. On failure `new` is discarded.
     pub(crate) fn write_late(
         &self,
         turn: &Turn<'_>,
@@ -68,25 +66,25 @@ impl Db {
         Ok(())
     }
 
-    /// To be told whether the disk is short of room: then no row may be late, as there may be no room for it later. Answers
-    /// whether those that are have to be [settled](Db::settle) now.
+    /// Disables caching while disk space is low, since a later flush may not fit. Returns whether a flush is
+    /// needed now.
     pub(crate) fn hurry(&self, is_short: bool) -> bool {
         self.late.hurry(is_short)
     }
 
-    /// Writes what waits: for whoever looks at rows in the file.
+    /// Writes dirty rows to the file.
     pub(crate) fn settle(&self) -> Result<(), DbError> {
         let waits = || self.late.waiting().applied.is_some();
         if !waits() {
             return Ok(());
         }
         let turn = self.turn();
-        // Somebody else may have done it meanwhile.
+        // Another thread may have flushed meanwhile.
         if waits() { self.write_late(&turn, None, |_| Ok(())) } else { Ok(()) }
     }
 }
 
-/// Writes layers, of which the later one counts. In one pass: a second one would come to pages that have left the cache.
+/// Writes layers, later ones winning, in one pass: a second pass would revisit evicted pages.
 fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a Layer>) -> Result<(), TxnError> {
     let mut all: Vec<_> = layers.flatten().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
     all.sort_by_key(|(key, _)| *key);
@@ -99,11 +97,10 @@ fn put<'a>(txn: &WriteTransaction, layers: impl Iterator<Item = &'a Layer>) -> R
     Ok(())
 }
 
-/// A key, and what its row becomes.
 type LateRow<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// Writes rows for as long as they are new and neighbours, and answers how many. That fills whole pages; one row after the other
-/// leaves each half empty.
+/// Bulk-inserts leading rows that are new and adjacent, and returns how many. Single inserts leave pages half
+/// empty.
 fn append(file: &mut FileRows<'_>, run: &[LateRow<'_>]) -> Result<usize, TxnError> {
     let [(first, _), _, ..] = run else { return Ok(0) };
     let (mut gap, mut done) = (file.lower_bound_mut(Bound::Included(first))?, 0);

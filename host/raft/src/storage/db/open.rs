@@ -16,7 +16,7 @@ use std::sync::{Mutex, PoisonError, RwLock};
 /// Size above which verifying a file takes long enough (about 50 ms) to log its progress.
 const LOG_PROGRESS_ABOVE: u64 = 16 << 20;
 
-/// Ids that are drawn are below this, so that every reader of JSON keeps all their digits.
+/// Exclusive bound that keeps generated ids exact in JSON.
 const NODE_IDS: u64 = 1 << 53;
 
 impl Db {
@@ -57,10 +57,10 @@ impl Db {
             return Err(OpenError::Gone { path: self.path.clone() });
         }
         let turn = self.turn();
-        // The file may lack what they are the continuation of.
+        // The file may have lost the rows that the cached ones build on.
         self.late.forget(&turn);
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
-        // first: it holds the lock of the file
+        // Drop first: it holds the file lock.
         drop(database.take());
         let opened = open_database(&self.path, &self.corruption).map(|opened| *database = Some(opened));
         drop(database);
@@ -83,7 +83,7 @@ impl Db {
             .map_err(|error| OpenError::from_redb(path, error))?;
         let db = Self::new(path, database, CorruptionFlag::default());
         if !db.has_tables()? {
-            let reason = "a database, but of another program".to_owned();
+            let reason = "the database belongs to another program".to_owned();
             return Err(OpenError::Corrupt { path: path.to_owned(), reason });
         }
         db.check_last_commit()?;
@@ -123,7 +123,8 @@ impl Db {
         Err(OpenError::Corrupt { path: self.path.clone(), reason })
     }
 
-    /// Initializes a new file, raises the format of an old one, and refuses one that is not ours to use. Returns its owner.
+    /// Initializes a new file or upgrades its format, and returns its owner. Rejects newer formats and other
+    /// nodes' files.
     fn check_format(&self, wanted: Option<u64>) -> Result<u64, OpenError> {
         let new = wanted.unwrap_or_else(|| rand::random_range(1..NODE_IDS));
         let (format, node): (u32, u64) = self.write(Durability::Immediate, |txn| {

@@ -11,7 +11,7 @@ use std::{fmt, io};
 
 static FSYNCS: AtomicU64 = AtomicU64::new(0);
 
-/// How often this process has synced a data file to its disk.
+/// Returns the number of fsyncs of data files in this process.
 pub fn fsyncs() -> u64 {
     FSYNCS.load(Ordering::Relaxed)
 }

@@ -1,7 +1,7 @@
-//! What is left where a node was killed while it made its data file.
+//! Recovers from a crash during creation of the data file.
 //!
-//! redb gives a new file its length, then a header without the magic number, then the magic number, and refuses a file that
-//! has none ever after. Nobody was acknowledged anything until then: such a file is a new one yet.
+//! redb writes its magic number last and rejects files without one. No write was acknowledged by then, so the
+//! file can be recreated.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -17,7 +17,7 @@ const HEADER: usize = 320;
 /// More than redb gives a new file.
 const NEW: u64 = 16 << 20;
 
-/// Empties the file at `path` where it never became a database. One that somebody has open, or that holds anything, stays.
+/// Truncates the file if its creation never finished, unless it is locked or holds data.
 pub(crate) fn empty_unfinished(path: &Path) -> io::Result<()> {
     let file = match File::options().read(true).write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -30,9 +30,9 @@ pub(crate) fn empty_unfinished(path: &Path) -> io::Result<()> {
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(()),
         Err(TryLockError::Error(error)) => Err(error),
-        // looked at again: whoever made it may have finished meanwhile
+        // Check again under the lock: its creator may have finished.
         Ok(()) if has_no_magic(&file, len)? && is_blank(&file, len)? => {
-            tracing::info!("{} was never finished, and is made again", path.display());
+            tracing::info!("{} was never finished; recreating it", path.display());
             file.set_len(0)
         }
         Ok(()) => Ok(()),
@@ -46,7 +46,7 @@ fn has_no_magic(file: &File, len: u64) -> io::Result<bool> {
     Ok(magic == [0; MAGIC])
 }
 
-/// Whether all up to `len` is zero but for the header.
+/// Returns whether the first `len` bytes are zero, apart from the header.
 fn is_blank(file: &File, len: u64) -> io::Result<bool> {
     let mut bytes = vec![0; 1 << 16];
     let mut at = HEADER as u64;
@@ -72,7 +72,7 @@ mod tests {
     use std::path::Path;
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    /// A file whose process is killed after so many changes.
+    /// A file that fails after a number of writes, as if its process was killed.
     #[derive(Debug)]
     struct Killed {
         file: FileBackend,
@@ -109,7 +109,7 @@ mod tests {
         }
     }
 
-    /// Makes a database at `path`, but for what comes after so many changes. Answers whether it came to its end.
+    /// Creates a database, crashing after `changes` writes. Returns whether it completed.
     fn made(path: &Path, changes: u32) -> bool {
         let file = File::options().read(true).write(true).create_new(true).open(path).unwrap();
         let file = Killed { file: FileBackend::new(file).unwrap(), left: AtomicU32::new(changes) };

@@ -1,4 +1,4 @@
-//! The bytes of a data file, as redb asks for them.
+//! Storage backends for redb.
 
 mod commit_counter;
 mod data_file;
@@ -29,10 +29,10 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(folder(path))?.sync_all()
 }
 
-/// Bytes that are kept as a whole when one of them changes. A power of two, and no more than redb's own page.
+/// Unit of copy-on-write and checksums, in bytes. A power of two, at most redb's page size.
 const PAGE: usize = 4_096;
 
-/// The pieces of `offset..offset + len`, none of which crosses a page: page, place in it, place in the whole, length.
+/// Splits a range at page boundaries. Yields page number, offset in the page, offset in the range and length.
 fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize, usize)> {
     let mut done = 0;
     std::iter::from_fn(move || {

@@ -1,4 +1,4 @@
-//! A file that is read, and whose changes stay in memory.
+//! A read-only file with in-memory copy-on-write pages.
 
 use super::{PAGE, pieces};
 use crate::error::OpenError;
@@ -10,10 +10,10 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Pages that may change: 1 GiB. A repair changes few, and applying the end of the log some more.
+/// 1 GiB. Repair and log replay change far fewer pages.
 const MOST: usize = (1 << 30) / PAGE;
 
-/// See the module. The file is locked against nodes for as long as this lives.
+/// Holds a shared lock, so that no node can open the file.
 #[derive(Debug)]
 pub(crate) struct Overlay {
     file: File,
@@ -23,14 +23,14 @@ pub(crate) struct Overlay {
 #[derive(Debug)]
 struct State {
     len: u64,
-    /// how far the file itself is seen; what was cut off once is gone
+    /// Visible length of the underlying file. Truncated data never reappears.
     seen: u64,
-    /// by number
+    /// By number.
     changed: BTreeMap<u64, Box<[u8]>>,
 }
 
 impl Overlay {
-    /// None where the file is empty.
+    /// Returns `None` if the file is empty.
     pub(crate) fn open(path: &Path) -> Result<Option<Self>, OpenError> {
         let failed = |source| OpenError::Io { path: path.to_owned(), source };
         let file = File::open(path).map_err(failed)?;
@@ -48,7 +48,7 @@ impl Overlay {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What the file has from `offset` on; zeros past its end.
+    /// Reads the underlying file, with zeros past its end.
     fn of_file(&self, seen: u64, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let there = usize::try_from(seen.saturating_sub(offset)).unwrap_or(usize::MAX).min(out.len());
         let (there, beyond) = out.split_at_mut(there);
@@ -98,7 +98,7 @@ impl StorageBackend for Overlay {
         for (page, within, at, length) in pieces(offset, data.len()) {
             if !state.changed.contains_key(&page) {
                 if state.changed.len() >= MOST {
-                    return Err(io::Error::new(ErrorKind::OutOfMemory, "more changes than fit into memory"));
+                    return Err(io::Error::new(ErrorKind::OutOfMemory, "too many changed pages to hold in memory"));
                 }
                 let mut bytes = vec![0; PAGE].into_boxed_slice();
                 self.of_file(state.seen, page * PAGE as u64, &mut bytes)?;

@@ -12,13 +12,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Progress is logged each time this many pages (256 MiB) have been read for the first time.
 const LOG_EVERY_PAGES: usize = (256 << 20) / PAGE;
 
-/// See the module.
+/// The checksums of one file.
 #[derive(Debug, Default)]
 pub(super) struct PageChecksums(Mutex<Pages>);
 
 #[derive(Debug, Default)]
 struct Pages {
-    /// by page number; `None` until the whole page has been read or written
+    /// By page number; `None` until the whole page has been read or written.
     sums: Vec<Option<NonZeroU32>>,
     first_reads: usize,
 }

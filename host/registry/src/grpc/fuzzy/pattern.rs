@@ -1,4 +1,4 @@
-//! How services are called in fuzzy watches. Source: Nacos `NamingUtils`.
+//! Service keys in fuzzy watch messages. Source: Nacos `NamingUtils`.
 
 use muster_core::ServiceKey;
 
@@ -7,7 +7,7 @@ pub(in crate::grpc) fn service_key(service: &ServiceKey) -> String {
     format!("{}@@{}@@{}", service.namespace(), service.group(), service.name())
 }
 
-/// The service of such a key; none when it is none.
+/// Parses such a key.
 pub(in crate::grpc) fn service_of(key: &str) -> Option<ServiceKey> {
     let mut parts = key.splitn(3, "@@");
     let (namespace, group, name) = (parts.next()?, parts.next()?, parts.next()?);

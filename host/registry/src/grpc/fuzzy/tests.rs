@@ -22,7 +22,7 @@ fn watch(
     Some(watches.compare(Millis(0), &id(), &pattern, &received, services.iter()))
 }
 
-/// What is due where there are all services, or none.
+/// Returns the due messages, assuming that all services exist or none.
 fn due(watches: &mut Watches, now: u64, there: bool) -> Vec<Addressed> {
     watches.due(Millis(now), |_| there)
 }
@@ -81,7 +81,7 @@ fn n273_n274_n275_only_the_difference_is_sent() {
     let sent = due(&mut watches, 9_000, false);
     let WatchMessage::Sync { contexts, sync_type, .. } = &*sent[0].1 else { unreachable!() };
     assert_eq!((*sync_type, &contexts[0]), (DIFF, &context(known, DELETE)));
-    // and once more for clients that look for no deletion there
+    // Repeated for clients that ignore deletions in a sync.
     let WatchMessage::Change { service_key, changed_type, .. } = &*sent[1].1 else { unreachable!() };
     assert_eq!((&**service_key, *changed_type, sent.len()), (known, DELETE, 2));
 }
@@ -161,7 +161,7 @@ fn deletions_are_held_after_a_start_and_told_if_the_service_is_not_back() {
     let told = watches.due(Millis(61_000), there);
     assert_eq!(types(&told), [(DIFF.to_owned(), 1, 1, 1), (DELETE.to_owned(), 0, 0, 0)]);
     assert_eq!(watches.next_deadline(), None);
-    // after the hold, and for a watcher that has gone, nothing is held
+    // Nothing is held after the hold, or for a closed connection.
     let pattern = Pattern::parse("public>>*>>*").unwrap();
     watches.compare(Millis(62_000), &id(), &pattern, &known.map(str::to_owned).into(), [].iter());
     assert_eq!(watches.next_deadline(), Some(Millis(63_000)));
@@ -175,7 +175,7 @@ fn deletions_are_held_after_a_start_and_told_if_the_service_is_not_back() {
 fn what_changed_before_a_difference_is_told_is_left_out_of_it() {
     let mut watches = Watches::default();
     watch(&mut watches, "public>>*>>*", &["public@@DEFAULT_GROUP@@b"], true, &[key("a")]);
-    // a has gone and b has come: both were told when it happened
+    // `a` was removed and `b` added; both were notified at the time.
     let told = watches.due(Millis(1_000), |key| key.ends_with('b'));
     assert_eq!(types(&told), [(FINISH.to_owned(), 0, 1, 1)]);
     watch(&mut watches, "public>>*>>*", &[], false, &[]);

@@ -1,4 +1,4 @@
-//! Services and instances as a console lists them.
+//! Catalog views of services and instances.
 
 use super::service::{self, Detail};
 use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, Search, ServicePage};
@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// Encoding this many names, or counting this many instances, costs about as much as encoding one instance.
 const CHEAP_PER_ITEM: usize = 10;
 
-/// One line of the list of services.
+/// One entry of the service list.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ServiceLine<'a> {
@@ -156,7 +156,7 @@ impl Serialize for ServiceList {
     }
 }
 
-/// A service with everything in it, as v1's catalog and v3's list show it.
+/// A service with its clusters and hosts, for the v1 catalog and the v3 list.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ServiceWithHosts<'a> {
@@ -208,10 +208,7 @@ impl<'a> ServiceWithHosts<'a> {
     }
 }
 
-/// The instances of one cluster, disabled ones included.
-///
-/// # Errors
-/// 404 for an unknown service or cluster (N165).
+/// Returns the instances of one service cluster, including disabled ones, or 404 (N165).
 pub(crate) fn instances_of_cluster(
     call: &Call<'_>,
     service: &ServiceKey,

@@ -1,8 +1,7 @@
-//! `healthChecker` JSON: what operators write, what is stored, what they read back.
+//! Parses and renders `healthChecker` JSON.
 //!
-//! Nacos stores a type it does not know as `NONE` (N029), which switches checks off unseen. Muster refuses it
-//! and lists the types it knows; every plugin for health checks is one. Secrets are never shown: they read as
-//! [`HIDDEN`], and writing that back keeps what is stored.
+//! Nacos stores an unknown type as `NONE` (N029), which silently disables checks. Muster rejects it and lists
+//! the known types. Secrets are returned as [`REDACTED`]; writing that back keeps the stored value.
 
 use crate::http::Services;
 use crate::http::error::ApiError;
@@ -17,14 +16,13 @@ pub(crate) const HIDDEN: &str = "******";
 const PASSWORD: &str = "pwd";
 /// The request headers of the HTTP checker, in Nacos's own field.
 const HEADERS: &str = "headers";
-/// Bytes of a checker's JSON. Each of its checks is given the settings.
+/// Maximum size of a checker's JSON, which is passed to every probe.
 const LONGEST: usize = 16 << 10;
 
-/// Reads a checker and has its plugin judge the settings. `stored` is what the cluster has now.
+/// Parses a checker and has its plugin validate the settings. `stored` is the current checker.
 ///
 /// # Errors
-/// Not a JSON object, a type nobody knows, settings that its plugin refuses, or a secret that it may not have: 400, key by
-/// key.
+/// Returns 400 for malformed JSON, an unknown type, invalid settings, or a secret that is not granted.
 pub(crate) async fn parse(
     app: &Services,
     text: &str,
@@ -47,7 +45,7 @@ pub(crate) async fn parse(
     if !problems.is_empty() {
         return Err(refused(&checker.kind, &problems));
     }
-    // found out now, and not by every check of every instance
+    // Fail now rather than in every probe.
     let told = app.grants.secrets().resolve_granted(&plugin.descriptor(), &checker.settings);
     told.map_err(|error| ApiError::illegal(format!("health checker {}: {error}", checker.kind)))?;
     Ok(checker)
@@ -58,13 +56,12 @@ fn refused(kind: &str, problems: &[SettingProblem]) -> ApiError {
     ApiError::illegal(format!("health checker {kind}: {}", list.join("; ")))
 }
 
-/// The object as type and flat settings: numbers and truth values as their JSON text, nested values as compact
-/// JSON, `null` as if it were not there.
+/// Flattens the object to strings: other values become compact JSON, and nulls are skipped.
 fn read(text: &str) -> Result<CheckerSettings, ApiError> {
     let bad =
         |why: &str| ApiError::illegal(format!("healthChecker must be a JSON object with a type: {why}"));
     if text.len() > LONGEST {
-        return Err(bad(&format!("it has more than {LONGEST} bytes")));
+        return Err(bad(&format!("it is larger than {LONGEST} bytes")));
     }
     let fields: Map<String, Value> = serde_json::from_str(text).map_err(|error| bad(&error.to_string()))?;
     let mut kind = None;
@@ -72,7 +69,7 @@ fn read(text: &str) -> Result<CheckerSettings, ApiError> {
     for (key, value) in fields {
         match value {
             Value::String(text) if key == "type" => kind = Some(text),
-            _ if key == "type" => return Err(bad("type is not text")),
+            _ if key == "type" => return Err(bad("type is not a string")),
             Value::Null => {}
             Value::String(text) => drop(settings.insert(key, text)),
             Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
@@ -80,11 +77,11 @@ fn read(text: &str) -> Result<CheckerSettings, ApiError> {
             }
         }
     }
-    let kind = kind.filter(|kind| !kind.is_empty()).ok_or_else(|| bad("there is none"))?;
+    let kind = kind.filter(|kind| !kind.is_empty()).ok_or_else(|| bad("type is missing"))?;
     Ok(CheckerSettings { kind, settings })
 }
 
-/// A secret that was read as [`HIDDEN`] and written back stays what it is.
+/// Replaces [`REDACTED`] values with the stored ones.
 fn keep_hidden(checker: &mut CheckerSettings, stored: Option<&CheckerSettings>) {
     let stored = stored.filter(|stored| stored.kind == checker.kind);
     for (key, value) in &mut checker.settings {
@@ -96,7 +93,7 @@ fn keep_hidden(checker: &mut CheckerSettings, stored: Option<&CheckerSettings>) 
     }
 }
 
-/// All types: those of the plugins, and `NONE`.
+/// Returns all checker types, including `NONE`.
 pub(crate) fn kinds(app: &Services) -> Vec<String> {
     let mut kinds = app.plugins.names(PluginKind::HealthCheck);
     kinds.push(NO_CHECKER.into());
@@ -104,7 +101,7 @@ pub(crate) fn kinds(app: &Services) -> Vec<String> {
     kinds
 }
 
-/// Every type with its default settings (`health/checkers`).
+/// Returns every type with its default settings (`health/checkers`).
 pub(crate) fn all(app: &Services) -> Value {
     let shown = |kind: String| {
         let checker = CheckerSettings { kind: kind.clone(), settings: Settings::new() };
@@ -113,7 +110,7 @@ pub(crate) fn all(app: &Services) -> Value {
     Value::Object(kinds(app).into_iter().map(shown).collect())
 }
 
-/// A checker as operators may see it.
+/// Renders a checker with its secrets redacted.
 pub(crate) fn shown(plugins: &PluginHost, checker: &CheckerSettings) -> Value {
     let descriptor = plugins.health_check(&checker.kind).map(|plugin| plugin.descriptor());
     show(checker, descriptor.as_deref())
@@ -126,7 +123,7 @@ pub(crate) fn hide_headers(shown: &mut Value) {
     }
 }
 
-/// The fields Nacos itself has, with its defaults, then what is stored.
+/// Renders Nacos's own fields with their defaults, overridden by the stored settings.
 fn show(checker: &CheckerSettings, descriptor: Option<&Descriptor>) -> Value {
     let mut fields = match nacos_fields(&checker.kind) {
         Value::Object(fields) => fields,
@@ -147,8 +144,8 @@ fn nacos_fields(kind: &str) -> Value {
     }
 }
 
-/// Numbers and truth values come back as such; secrets do not come back, nor does what may be one because the plugin
-/// that could tell is not here.
+/// Renders numbers and booleans with their type. Redacts secrets, and any setting of a plugin that is not
+/// loaded, since it may be one.
 fn show_setting(kind: &str, key: &str, value: &str, descriptor: Option<&Descriptor>) -> Value {
     let spec = descriptor.and_then(|descriptor| descriptor.settings.iter().find(|spec| spec.key == key));
     let is_known = descriptor.is_some() || nacos_fields(kind).get(key).is_some();

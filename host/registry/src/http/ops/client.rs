@@ -1,4 +1,4 @@
-//! Clients: who publishes what, who subscribes to what.
+//! Queries about clients, their instances and their subscriptions.
 
 use super::subscribers::{self, SubscriberQuery};
 use crate::catalog::MAX_INLINE_ITEMS;
@@ -70,10 +70,7 @@ fn unknown(id: &ClientId) -> ApiError {
     ApiError::not_found(codes::RESOURCE_NOT_FOUND, format!("clientId [ {id} ] not exist"))
 }
 
-/// A client and the date when it last spoke.
-///
-/// # Errors
-/// 404 for one that nobody knows (N159).
+/// Returns a client and the time of its last activity, or 404 (N159).
 pub(crate) async fn seen(call: &Call<'_>) -> Result<(ClientId, Millis), ApiError> {
     let (id, seen) = read_client(call, Naming::last_seen).await?;
     Ok((id, call.app.clock.date_of(seen)))
@@ -97,7 +94,7 @@ pub(crate) async fn connection(app: &Services, id: &ClientId) -> Aggregated<Opti
     if found.value.is_some() { Aggregated::complete(found.value) } else { found }
 }
 
-/// Answers [`CONNECTION`].
+/// Handles [`CONNECTION`].
 pub(crate) async fn respond(app: Arc<Services>, id: String) -> Option<Option<ConnectionDetails>> {
     Some(local_connection(&app, &id))
 }
@@ -106,10 +103,7 @@ fn local_connection(app: &Services, id: &str) -> Option<ConnectionDetails> {
     app.grpc.describe(id).map(|(version, app)| ConnectionDetails { version, app })
 }
 
-/// What a client publishes.
-///
-/// # Errors
-/// 404 for one that nobody knows.
+/// Returns a client's instances, or 404.
 pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
     let (_, mut found) = read_client(call, Naming::published_by).await?;
     found.retain(|one| call.sees(&one.service));
@@ -117,20 +111,14 @@ pub(crate) async fn published(call: &Call<'_>) -> Result<Vec<PublisherView>, Api
     Ok(found)
 }
 
-/// What a client subscribes to.
-///
-/// # Errors
-/// 404 for one that nobody knows.
+/// Returns a client's subscriptions, or 404.
 pub(crate) async fn subscribed(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let (_, mut found) = read_client(call, Naming::subscribed_by).await?;
     found.retain(|one| call.sees(&one.service));
     Ok(found)
 }
 
-/// Who publishes into a service, at `ip` and `port` where those are given.
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Returns a service's publishers, filtered by `ip` and `port` if given.
 pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, ApiError> {
     let service = forms::service(call)?;
     let at = At::read(call)?;
@@ -139,10 +127,7 @@ pub(crate) async fn publishers(call: &Call<'_>) -> Result<Vec<PublisherView>, Ap
     Ok(found.into_iter().filter(|view| at.fits(&view.instance.ip, view.instance.port)).collect())
 }
 
-/// Who subscribes to a service at this node, at `ip` and `port` where those are given.
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Returns a service's subscribers on this node, filtered by `ip` and `port` if given.
 pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>>, ApiError> {
     let at = At::read(call)?;
     let query = SubscriberQuery { service: forms::service(call)?, ip: None };
@@ -150,7 +135,7 @@ pub(crate) async fn subscribers(call: &Call<'_>) -> Result<Vec<Arc<Subscription>
     Ok(found.into_iter().filter(|one| at.fits(&one.ip, one.port)).collect())
 }
 
-/// An address to narrow a list to; what is not given fits everything.
+/// An optional address and port to filter by.
 struct At<'a> {
     ip: Option<&'a str>,
     port: Option<u16>,

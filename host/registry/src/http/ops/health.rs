@@ -1,4 +1,4 @@
-//! Health set by hand.
+//! Manual health changes.
 
 use crate::http::call::Call;
 use crate::http::codes;
@@ -26,7 +26,7 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// `healthy`, or its synonym of 1.x.
+/// Returns `healthy`, or its 1.x synonym `valid`.
 fn healthy(call: &Call<'_>) -> Result<bool, ApiError> {
     let spelling = call.spelling();
     let given = match call.params.flag("healthy", spelling)? {

@@ -1,4 +1,4 @@
-//! Instances: register, deregister, overlay, look up, list, beat.
+//! Operations on instances: register, deregister, update, look up, list and heartbeat.
 
 use crate::filters::Who;
 use crate::http::agent::hears_udp;
@@ -23,9 +23,6 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Registers the instance that the parameters describe.
-///
-/// # Errors
-/// Bad parameters, or a refusal of the registry.
 pub(crate) async fn register(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
     validate::instance(&instance.cluster, &instance.metadata).map_err(unfit)?;
@@ -33,12 +30,9 @@ pub(crate) async fn register(call: &Call<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// The same where nothing has to be waited for; else none: [`register`] has to be asked.
-///
-/// # Errors
-/// As [`register`].
+/// Fast path of [`register`]. Returns `None` if the registration would have to wait.
 pub(crate) fn register_at_once(call: &Call<'_>) -> Option<Result<(), ApiError>> {
-    // Asked first, so that a persistent one is not read twice.
+    // Check this first, so that a persistent instance is not parsed twice.
     if forms::ephemeral(call) == Ok(false) {
         return None;
     }
@@ -53,20 +47,17 @@ pub(crate) fn register_at_once(call: &Call<'_>) -> Option<Result<(), ApiError>> 
     Some(call.app.naming.register_at_once(&call.client(), &service, instance)?.map_err(ApiError::from))
 }
 
-/// Removes an instance; that there is none is fine (N063).
-///
-/// # Errors
-/// Bad parameters, or a node that cannot write.
+/// Removes an instance; succeeds if there is none (N063).
 pub(crate) async fn deregister(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
     call.app.naming.deregister(service, &instance.ip, instance.port, instance.ephemeral).await?;
     Ok(())
 }
 
-/// Replaces the operator's overlay of an instance as a whole.
+/// Replaces an instance's overlay.
 ///
 /// # Errors
-/// Bad parameters, a service that nobody knows (N067), or a persistent instance that is not there and may not come.
+/// Fails for an unknown service (N067), and for a new persistent instance at a denied address.
 pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
     let Some(published) = call.app.published().get(&service) else {
@@ -93,10 +84,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Changes what is given of the overlay of an instance that exists (N070–N073).
-///
-/// # Errors
-/// Bad parameters, or no such instance.
+/// Updates the given fields of an existing instance's overlay (N070–N073).
 pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), ApiError> {
     let instance = find(call, &service)?;
     let metadata = call.params.get("metadata").map(|text| forms::metadata(Some(text))).transpose()?;
@@ -105,10 +93,7 @@ pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), Ap
     Ok(())
 }
 
-/// The instance at `ip`, `port` in the cluster asked for.
-///
-/// # Errors
-/// Bad parameters, or 404 with Nacos's two texts (N075, N076).
+/// Returns the instance at `ip` and `port` in the requested service cluster, or 404 (N075, N076).
 pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance>, ApiError> {
     let (ip, port) = forms::address(call)?;
     let cluster = forms::cluster(call);
@@ -122,17 +107,17 @@ pub(crate) fn find(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Instance
     published.snapshot.find(ip, port, cluster).cloned().ok_or_else(missing)
 }
 
-/// The names that the list parameters have in one generation.
+/// The names of the list parameters in one API version.
 pub(crate) struct ListParams {
-    /// the clusters wanted
+    /// The service clusters.
     pub(crate) clusters: &'static str,
     /// UDP port of a subscriber
     pub(crate) port: &'static str,
-    /// its address
+    /// Its address.
     pub(crate) ip: &'static str,
 }
 
-/// An answered list query.
+/// The result of a list query.
 pub(crate) struct List<'a> {
     service: ServiceKey,
     clusters: &'a str,
@@ -142,12 +127,11 @@ pub(crate) struct List<'a> {
     date: Millis,
 }
 
-/// Makes what follows miss nothing where the caller asked for that: `consistency=strong`. Without it a node answers
-/// what it has, as Nacos does.
+/// Waits for a read barrier if the request has `consistency=strong`. Otherwise the read is local, as in
+/// Nacos.
 ///
 /// # Errors
-/// Another value; no majority of the members within the deadline; or, for a local read, durable data that this node does
-/// not have yet.
+/// Fails without a quorum, or for a local read that depends on durable data which is not up to date.
 pub(crate) async fn consistent(call: &Call<'_>, service: &ServiceKey) -> Result<(), ApiError> {
     match call.params.or("consistency", "local") {
         "local" => Ok(call.app.lists.is_known(service)?),
@@ -158,12 +142,12 @@ pub(crate) async fn consistent(call: &Call<'_>, service: &ServiceKey) -> Result<
     }
 }
 
-/// What a list query says beside the service.
+/// The parameters of a list query other than the service.
 struct Asked<'a> {
     clusters: &'a str,
     healthy_only: bool,
     ip: Option<&'a str>,
-    /// where the client hears of changes by UDP
+    /// The UDP port, if the client supports pushes.
     port: Option<u16>,
     cache_millis: u64,
 }
@@ -181,10 +165,7 @@ fn asked<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Asked<'a>, ApiErr
     })
 }
 
-/// Answers a list query from what is published; none where that is not enough: [`list`] has to be asked.
-///
-/// # Errors
-/// Bad parameters.
+/// Fast path of [`list`]. Returns `None` if the query would have to wait.
 #[inline(always)] // see `Params::raw`
 pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<Option<List<'a>>, ApiError> {
     if call.params.get("consistency").is_some() {
@@ -206,10 +187,7 @@ pub(crate) fn list_at_once<'a>(call: &'a Call<'_>, names: &ListParams) -> Result
     Ok(hosts.map(|(hosts, protected)| List { service, clusters, cache_millis, hosts, protected, date }))
 }
 
-/// Answers a list query as whoever asks gets it, and remembers a subscriber that can hear UDP.
-///
-/// # Errors
-/// Bad parameters.
+/// Returns the list for this caller, and subscribes it if it supports UDP pushes.
 pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<List<'a>, ApiError> {
     let service = forms::service(call)?;
     consistent(call, &service).await?;
@@ -218,8 +196,8 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
         && let Err(error) =
             call.app.naming.subscribe(call.client(), subscription(call, &service, ip, port, clusters)).await
     {
-        // It gets its list all the same, and asks again before long.
-        tracing::warn!(%service, %error, "a subscriber was not remembered");
+        // The client still gets its list, and will poll again soon.
+        tracing::warn!(%service, %error, "failed to record a subscription");
     }
     let peer = call.peer.ip().to_string();
     let (hosts, protected) =
@@ -235,16 +213,13 @@ fn app<'a>(call: &'a Call<'_>) -> &'a str {
     validate::truncate_label(call.params.or("app", "unknown"))
 }
 
-/// The instances of some clusters, healthy or not, as [`wire::hosts`] writes them for whoever asks.
+/// Returns the encoded instances of some service clusters for this caller, including unhealthy ones.
 pub(crate) async fn hosts(call: &Call<'_>, service: &ServiceKey, clusters: &str) -> Bytes {
     let peer = call.peer.ip().to_string();
     call.app.lists.hosts(service, clusters, false, &who(call, None, &peer)).await.0
 }
 
-/// The same, where it is published and the same for everybody.
-///
-/// # Errors
-/// Bad parameters.
+/// Fast path of [`hosts`]. Returns `None` if the query would have to wait.
 pub(crate) fn hosts_at_once(call: &Call<'_>, clusters: &str) -> Result<Option<Bytes>, ApiError> {
     if call.params.get("consistency").is_some() {
         return Ok(None);
@@ -254,7 +229,7 @@ pub(crate) fn hosts_at_once(call: &Call<'_>, clusters: &str) -> Result<Option<By
     Ok(call.app.lists.unfiltered(&service, clusters, false).map(|(hosts, _)| hosts))
 }
 
-/// A subscriber that does not say where it listens is taken to listen where it asks from.
+/// Builds a subscription. The address defaults to the caller's.
 fn subscription(
     call: &Call<'_>,
     service: &ServiceKey,
@@ -276,7 +251,7 @@ fn subscription(
 }
 
 impl List<'_> {
-    /// The list as ServiceInfo between `before` and `after`.
+    /// Encodes the list as a ServiceInfo between `before` and `after`.
     pub(crate) fn body(self, before: &[u8], after: &'static [u8]) -> Body {
         let mut text = Vec::with_capacity(512);
         text.extend_from_slice(before);
@@ -292,20 +267,14 @@ impl List<'_> {
     }
 }
 
-/// Takes a beat.
-///
-/// # Errors
-/// Bad parameters, or a full beat of an instance that the registry refuses.
+/// Handles a heartbeat.
 pub(crate) async fn beat(call: &Call<'_>, service: ServiceKey) -> Result<BeatReply, ApiError> {
     let beat = forms::beat(call)?;
     let address = beat.full.is_some().then(|| call.client());
     Ok(call.app.naming.beat(address, service, beat).await?)
 }
 
-/// The same where nothing has to be waited for; else none: [`beat`] has to be asked.
-///
-/// # Errors
-/// As [`beat`].
+/// Fast path of [`beat`]. Returns `None` if the heartbeat would have to wait.
 pub(crate) fn beat_at_once(
     call: &Call<'_>,
     service: Result<ServiceKey, ApiError>,
@@ -318,10 +287,7 @@ pub(crate) fn beat_at_once(
     Some(call.app.naming.beat_at_once(address.as_deref(), &service, beat)?.map_err(ApiError::from))
 }
 
-/// A beat of an instance that is described by parameters alone (v3 `heartBeat=true`).
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Handles a heartbeat that has only an address (v3 `heartBeat=true`).
 pub(crate) async fn light_beat(call: &Call<'_>, service: ServiceKey) -> Result<BeatReply, ApiError> {
     let (ip, port) = forms::address(call)?;
     let beat = Beat { ip: ip.to_owned(), port, full: None };
@@ -335,19 +301,14 @@ pub(crate) struct Updated {
     pub(crate) updated: Vec<String>,
 }
 
-/// What a batch does with the keys of `metadata`.
+/// Whether a batch adds or removes metadata keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchEdit {
-    /// puts them
     Put,
-    /// removes them
     Remove,
 }
 
-/// Puts keys into, or takes keys out of, the overlays of many instances (N082–N084).
-///
-/// # Errors
-/// Bad parameters, or a node that cannot write.
+/// Adds or removes overlay keys of many instances (N082–N084).
 pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<Updated, ApiError> {
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
@@ -367,7 +328,7 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<U
     Ok(Updated { updated: instances.iter().map(|instance| described(instance)).collect() })
 }
 
-/// The instances that a batch names and that exist; all of the service when it names none.
+/// Returns the existing instances that a batch names, or all if it names none.
 fn chosen(
     call: &Call<'_>,
     snapshot: &ServiceSnapshot,
@@ -390,16 +351,13 @@ fn described(instance: &Instance) -> String {
     format!("{}:{}:unknown:{}:{kind}", instance.ip, instance.port, instance.cluster)
 }
 
-/// The health of every instance of a service, as 1.x servers ask it of each other.
+/// The health of every instance of a service, in the format that 1.x servers exchange.
 #[derive(Debug, Serialize)]
 pub(crate) struct Statuses {
     ips: Vec<String>,
 }
 
-/// The statuses of the service that `key` names: `[namespace##]group@@name` (N085).
-///
-/// # Errors
-/// A service that whoever asks may not read.
+/// Returns the statuses of the service `[namespace##]group@@name` (N085).
 pub(crate) fn statuses(call: &Call<'_>, key: &str) -> Result<Statuses, ApiError> {
     let (namespace, grouped) = key.split_once("##").unwrap_or((muster_core::ids::PUBLIC, key));
     let service = ServiceKey::from_grouped(namespace, grouped);

@@ -1,4 +1,4 @@
-//! What every generation of the API does the same way. The versions differ in how they ask and how they say it.
+//! Operations that all API versions share. The versions differ only in parameters and response formats.
 
 pub(crate) mod catalog;
 pub(crate) mod checker;

@@ -1,4 +1,4 @@
-//! Switches and numbers of the node.
+//! Switches and statistics of the node.
 
 use crate::http::call::Call;
 use crate::http::codes;
@@ -14,15 +14,12 @@ use muster_core::switches::Switches;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// The switches in force.
+/// Returns the effective switches.
 pub(crate) fn switches(call: &Call<'_>) -> Arc<Switches> {
     arc_swap::Guard::into_inner(call.app.naming.switches())
 }
 
-/// The switches as 3.x spells them.
-///
-/// # Errors
-/// 500 when they cannot be encoded.
+/// Returns the switches with their 3.x names.
 pub(crate) fn switches_v3(call: &Call<'_>) -> Result<Value, ApiError> {
     let renamed = [
         ("pushGoVersion", "pushVersionOfGo"),
@@ -42,17 +39,14 @@ pub(crate) fn switches_v3(call: &Call<'_>) -> Result<Value, ApiError> {
     Ok(json)
 }
 
-/// Turns a switch; `debug` turns it on this node alone (N175–N181).
-///
-/// # Errors
-/// Missing parameters, or a value that does not fit.
+/// Sets a switch; with `debug`, on this node only (N175–N181).
 pub(crate) async fn set_switch(call: &Call<'_>) -> Result<(), ApiError> {
     let required = |name| call.params.get(name).ok_or_else(|| ApiError::missing_in_framework(name));
     let (entry, value) = (required("entry")?, required("value")?);
     let here_only = call.params.get("debug").is_some_and(is_true);
     let set = call.app.naming.set_switch(entry.to_owned(), value.to_owned(), here_only).await;
     set.map_err(|error| match (error, call.version) {
-        // The one input error that Nacos answers as its own fault, on v2 and v3 (N171).
+        // Nacos reports this input error as a server error on v2 and v3 (N171).
         (WriteError::Switch(error), Version::V2 | Version::V3) => {
             ApiError::coded(StatusCode::INTERNAL_SERVER_ERROR, codes::SERVER_ERROR, error.to_string())
         }
@@ -60,10 +54,7 @@ pub(crate) async fn set_switch(call: &Call<'_>) -> Result<(), ApiError> {
     })
 }
 
-/// The status of the node, with its numbers unless only the status is asked for (N172, N173).
-///
-/// # Errors
-/// A node that cannot answer.
+/// Returns the node's status, and its statistics if `onlyStatus` is false (N172, N173).
 pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
     let status = call.app.status.effective(&call.app.naming.switches()).word();
     if is_true(call.params.or("onlyStatus", "true")) {
@@ -101,22 +92,16 @@ fn numbers(counters: &Counters) -> Map<String, Value> {
     named.into_iter().map(|(name, number)| (name.to_owned(), number.into())).collect()
 }
 
-/// Names the member that probes the client at `ip` and `port`, or checks its heartbeats (N169).
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Returns the member that probes the client at `ip` and `port`, or tracks its heartbeats (N169).
 pub(crate) async fn responsible_for_client(call: &Call<'_>) -> Result<Value, ApiError> {
     let (ip, port) = forms::address(call)?;
     responsible(call, ip.to_owned(), port).await
 }
 
-/// Answers the 1.x query for the member that is responsible for a service.
+/// Returns the member that is responsible for a service, for the 1.x API.
 ///
-/// Members are responsible for addresses, not services, so this names the member of the service's first instance.
-/// Without instances the name is hashed, so that all members still agree.
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Members own addresses, not services, so this is the owner of the first instance. Without instances the
+/// name is hashed, so that all members still agree.
 pub(crate) async fn responsible_for_service(call: &Call<'_>) -> Result<Value, ApiError> {
     let service = forms::service(call)?;
     let first = call.app.published().get(&service).and_then(|found| {

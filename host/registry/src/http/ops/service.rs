@@ -1,4 +1,4 @@
-//! Services and the settings of their clusters.
+//! Operations on services and service clusters.
 
 use super::checker;
 use crate::http::call::Call;
@@ -16,19 +16,13 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// Creates a service (N127–N129).
-///
-/// # Errors
-/// A service that exists already.
 pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
     let (service, metadata) = split(form);
     call.app.naming.create_service(service, metadata).await?;
     Ok(())
 }
 
-/// Replaces threshold, metadata and selector (N132, N133).
-///
-/// # Errors
-/// A service that nobody knows.
+/// Replaces a service's threshold, metadata and selector (N132, N133).
 pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
     let (service, metadata) = split(form);
     call.app.naming.update_service(service, metadata).await?;
@@ -43,19 +37,13 @@ fn split(form: ServiceForm) -> (ServiceKey, ServiceMetadata) {
     )
 }
 
-/// Removes a service without instances (N130, N131).
-///
-/// # Errors
-/// A service that nobody knows, or that has instances.
+/// Removes an empty service (N130, N131).
 pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> Result<(), ApiError> {
     call.app.naming.delete_service(service).await?;
     Ok(())
 }
 
-/// A service that must exist.
-///
-/// # Errors
-/// 400 in the words of `GET service` (N135).
+/// Returns a service, or the 400 error of `GET service` (N135).
 pub(crate) fn known(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
     let missing = || {
         let (namespace, grouped) = (service.namespace(), service.grouped());
@@ -65,31 +53,26 @@ pub(crate) fn known(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<Service
     call.app.published().get(service).map(|published| published.snapshot.clone()).ok_or_else(missing)
 }
 
-/// What is stored of a service, with defaults where nothing is.
+/// A service's stored settings, with defaults.
 pub(crate) struct Detail {
-    /// as published
     pub(crate) snapshot: Arc<ServiceSnapshot>,
-    /// free key/value pairs
     pub(crate) metadata: Metadata,
-    /// share of healthy instances at which protection begins
+    /// Share of healthy instances at which protection begins.
     pub(crate) protect_threshold: f64,
-    /// who may be sent what
     pub(crate) selector: SelectorView,
-    /// the clusters that have instances (N136), with their checkers
+    /// The clusters that have instances (N136), with their checkers.
     pub(crate) clusters: Vec<ClusterDetail>,
 }
 
 /// One cluster of a service.
 pub(crate) struct ClusterDetail {
-    /// its name
     pub(crate) name: String,
-    /// its settings, or the default ones
+    /// Its settings, or the default ones.
     pub(crate) settings: ClusterSettings,
-    /// its checker as operators may see it
+    /// Its checker, with secrets redacted.
     pub(crate) checker: Value,
 }
 
-/// The details of a published service.
 pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> Detail {
     detail_for(&call.who, &call.app.plugins, snapshot)
 }
@@ -115,15 +98,12 @@ pub(crate) fn detail_for(who: &Who, plugins: &PluginHost, snapshot: Arc<ServiceS
     }
 }
 
-/// The number as it was written: 0.3 and not 0.30000001192092896.
+/// Widens a number without adding digits: 0.3 rather than 0.30000001192092896.
 fn decimal(number: f32) -> f64 {
     number.to_string().parse().unwrap_or_else(|_| number.into())
 }
 
-/// Replaces the settings of one cluster (N149, N150).
-///
-/// # Errors
-/// Bad parameters, an unknown checker or bad settings for it, a service that nobody knows.
+/// Replaces the settings of a service cluster (N149, N150).
 pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let service = forms::service(call)?;
     let cluster = call.params.required("clusterName")?;

@@ -55,18 +55,13 @@ pub(crate) struct Subscriber {
     pub(crate) subscription: Arc<Subscription>,
 }
 
-/// Returns the subscribers of the service that the request names.
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Returns the subscribers of the requested service.
 pub(crate) async fn list(call: &Call<'_>) -> Result<Aggregated<Vec<Subscriber>>, ApiError> {
     find(call, &SubscriberQuery { service: forms::service(call)?, ip: None }).await
 }
 
-/// Returns the matching subscribers, in the same order on every member. With `aggregation=false`, only this node's.
-///
-/// # Errors
-/// Bad parameters, or a node that cannot answer.
+/// Returns the matching subscribers, in the same order on every member. With `aggregation=false`, only this
+/// node's.
 pub(crate) async fn find(
     call: &Call<'_>,
     query: &SubscriberQuery,
@@ -95,7 +90,7 @@ pub(crate) async fn find(
     Ok(Aggregated { value: found, missing })
 }
 
-/// Answers [`SUBSCRIBERS`].
+/// Handles [`SUBSCRIBERS`].
 pub(crate) async fn respond(
     app: Arc<Services>,
     query: SubscriberQuery,
@@ -105,9 +100,6 @@ pub(crate) async fn respond(
 }
 
 /// Returns the matching subscribers that this node serves.
-///
-/// # Errors
-/// A node that cannot answer.
 pub(crate) async fn local(
     app: &Services,
     query: &SubscriberQuery,

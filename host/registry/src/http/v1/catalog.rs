@@ -1,4 +1,4 @@
-//! `/v1/ns/catalog`: what the old console shows.
+//! `/v1/ns/catalog`, which the 1.x console uses.
 
 use super::ADMIN;
 use crate::http::call::Call;

@@ -80,7 +80,7 @@ fn beat_at_once(call: &Call<'_>) -> Option<Outcome> {
     Some(answer.map(|answer| beat_reply(call, answer)))
 }
 
-/// The answer to a beat, always under HTTP status 200. v1 and v2 share it.
+/// Builds the response to a heartbeat, always with status 200. Shared with v2.
 pub(in crate::http) fn beat_reply(call: &Call<'_>, answer: BeatReply) -> reply::Reply {
     let code = if answer.known { codes::beat::OK } else { codes::beat::RESOURCE_NOT_FOUND };
     let json = wire::beat(answer.interval, code, call.app.naming.switches().light_beat_enabled);

@@ -11,9 +11,9 @@ pub(super) use instance::beat_reply;
 use super::error::Dialect;
 use super::router::{Family, Gate, Table, Version};
 
-/// What SDKs call.
+/// Routes for SDKs.
 const CLIENT: Family = Family::new(Version::V1, Dialect::Text).behind(Gate::Client, "/v3/client/ns/instance");
-/// What operators call.
+/// Routes for operators.
 const ADMIN: Family = CLIENT.behind(Gate::Admin, "/v3/admin/ns");
 
 /// Adds all routes of `/v1/ns`.

@@ -54,10 +54,10 @@ fn servers(call: &Call<'_>) -> Outcome {
     reply::json(&json!({ "servers": members }))
 }
 
-/// How pushes by UDP went since the start. Source: Nacos 1.x `OperatorController.pushState`.
+/// Returns UDP push statistics. Source: Nacos 1.x `OperatorController.pushState`.
 fn push_state(call: &Call<'_>) -> Outcome {
     let pushes = call.app.pushes.counters();
-    #[allow(clippy::cast_precision_loss, reason = "a ratio for people")]
+    #[allow(clippy::cast_precision_loss, reason = "the ratio is only displayed")]
     let ratio = pushes.succeeded as f64 / pushes.total.max(1) as f64;
     reply::json(&json!({
         "succeed": pushes.succeeded, "total": pushes.total, "ratio": ratio, "failed": pushes.failed,

@@ -77,13 +77,13 @@ fn detail(call: &Call<'_>) -> Outcome {
     reply::data(&hosts[0])
 }
 
-/// What is not given stays as it is; Nacos sets it to its default.
+/// Omitted fields stay unchanged; Nacos resets them to their defaults.
 async fn patch(call: &Call<'_>) -> Outcome {
     instance::patch(call, forms::service(call)?).await?;
     Ok(reply::data_ok())
 }
 
-/// Real health, disabled instances included (N117, N166).
+/// Returns actual health, and includes disabled instances (N117, N166).
 fn list(call: &Call<'_>) -> Outcome {
     let key = forms::service(call)?;
     let mut found = catalog::instances_of_cluster(call, &key, forms::cluster(call))?;

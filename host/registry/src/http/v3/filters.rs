@@ -1,4 +1,4 @@
-//! `/v3/admin/muster/plugins/filters`: which push filters narrow which lists, and what operators change of it on all members.
+//! `/v3/admin/muster/plugins/filters`: lists and changes the bindings of push filters.
 
 use super::V3;
 use crate::filters::BindError;
@@ -25,7 +25,7 @@ pub(super) fn routes(table: &mut Routes<'_, Plugins>) {
     table.write(V3, POST, path("unbind"), later!(unbind));
 }
 
-/// What is in force on this node, the narrowest first. Of those that fit a service the first one counts.
+/// Lists the effective bindings, most specific first. The first that matches a service applies.
 fn filters(call: &Call<'_, Plugins>) -> Outcome {
     let seen = |(filter, _): &(settings::Filter, bool)| call.sees(Place::own(Thing::Plugins, &filter.plugin));
     let shown = |(filter, is_agreed): (settings::Filter, bool)| {
@@ -67,18 +67,19 @@ async fn unbind(call: &Call<'_, Plugins>) -> Outcome {
     let agreed = call.app.binder.agreed.bound();
     if !agreed.iter().any(|(plugin, bound)| plugin == name && bound.scope == scope) {
         return Err(ApiError::illegal(format!(
-            "{name} is not bound to exactly that by a command; `muster plugin filters` lists all"
+            "{name} has no cluster-wide binding with exactly that scope; see `muster plugin filters`"
         )));
     }
     say(call, name, Act::Unbind(scope)).await
 }
 
-/// Answered when it is in the log of a majority and in force here; the other members follow with the log.
+/// Commits a change, and responds once it is effective on this node.
 async fn say(call: &Call<'_, Plugins>, name: &str, act: Act) -> Outcome {
-    tracing::info!(plugin = name, ?act, "an operator changes whose lists a filter narrows");
+    tracing::info!(plugin = name, ?act, "changing a push filter binding");
     let command = Command::Plugin { kind: PluginKind::PushFilter, name: name.to_owned(), act };
     call.app.naming.carry_out::<()>(command).await.map_err(RolloutError::from)?;
-    // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
+    // An empty step waits until the executor has applied the change. Failure means that the node is shutting
+    // down.
     let _ = call.app.naming.step(|_, _| ()).await;
     call.app.binder.follow().await;
     filters(call)
@@ -89,7 +90,7 @@ fn scope(call: &Call<'_, Plugins>) -> Scope {
     Scope { namespace: named("namespace"), group: named("group"), service: named("service"), cluster: None }
 }
 
-/// A JSON object, flattened to text as the settings of a checker are.
+/// Flattens a JSON object to strings, as for checker settings.
 fn told(text: &str) -> Result<Settings, ApiError> {
     let fields: Map<String, Value> = serde_json::from_str(text)
         .map_err(|error| ApiError::illegal(format!("settings: must be a JSON object: {error}")))?;

@@ -1,4 +1,4 @@
-//! `/v3/admin/muster/plugins/grants`: what health checks may have and reach, and what operators grant them on all members.
+//! `/v3/admin/muster/plugins/grants`: lists and changes the hosts and secrets granted to health checks.
 
 use super::V3;
 use crate::grants::{GrantError, Grants};
@@ -26,7 +26,7 @@ pub(super) fn routes(table: &mut Routes<'_, Plugins>) {
     table.write(V3, POST, path("revoke"), later!(revoke));
 }
 
-/// Every health check, and every name that something is granted to; with `name` that one.
+/// Lists every health check and every name with a grant, or only `name`.
 fn grants(call: &Call<'_, Plugins>) -> Outcome {
     let mut names = call.app.grants.names();
     names.extend(call.app.plugins.names(CHECK));
@@ -39,7 +39,7 @@ fn grants(call: &Call<'_, Plugins>) -> Outcome {
     reply::data(&names.iter().map(|name| shown(call, name)).collect::<Vec<_>>())
 }
 
-/// Names of secrets alone: nothing here has ever seen what they stand for.
+/// Renders a plugin's grants. It has access only to the names of secrets.
 fn shown(call: &Call<'_, Plugins>, name: &str) -> Value {
     let grants = &call.app.grants;
     let active = call.app.plugins.active(CHECK, name);
@@ -68,7 +68,7 @@ fn shown(call: &Call<'_, Plugins>, name: &str) -> Value {
     })
 }
 
-/// Null is what nobody says: of CPU time, the default of the kind of plugin.
+/// Null means unset; for CPU time, the default of the plugin kind.
 fn limits(bounds: Bounds) -> Value {
     json!({
         "memoryBytes": bounds.memory,
@@ -107,25 +107,26 @@ async fn revoke(call: &Call<'_, Plugins>) -> Outcome {
         (true, true) => Act::RevokeAll,
         (false, false) => Act::Revoke(Grants::spelled(&wanted)),
         (true, false) => {
-            return Err(ApiError::illegal("all=true takes everything back: without hosts and secrets"));
+            return Err(ApiError::illegal("all=true revokes everything; omit hosts and secrets"));
         }
         (false, true) => return Err(nothing()),
     };
     say(call, name, act).await
 }
 
-/// Answered when it is in the log of a majority and in force here; the other members follow with the log.
+/// Commits a change, and responds once it is effective on this node.
 async fn say(call: &Call<'_, Plugins>, name: &str, act: Act) -> Outcome {
-    tracing::info!(plugin = name, ?act, "an operator changes what a plugin is granted");
+    tracing::info!(plugin = name, ?act, "changing a plugin's grants");
     let command = Command::Plugin { kind: CHECK, name: name.to_owned(), act };
     call.app.naming.carry_out::<()>(command).await.map_err(RolloutError::from)?;
-    // What it changed is in force when the loop has answered; while the node stops it does not matter.
+    // An empty step waits until the executor has applied the change. Failure means that the node is shutting
+    // down.
     let _ = call.app.naming.step(|_, _| ()).await;
     reply::data(&shown(call, name))
 }
 
-/// A health check that is loaded or on its way, or a name that something is granted to: a grant for a name that is
-/// mistyped would wait there for whoever has it one day.
+/// Requires a loaded or candidate health check, or a name with a grant. A grant for a mistyped name would
+/// otherwise go to a future plugin of that name.
 fn is_known(call: &Call<'_, Plugins>, name: &str) -> Result<(), ApiError> {
     call.allow(Place::own(Thing::Plugins, name))?;
     let is_loaded = || call.app.plugins.active(CHECK, name).is_some();
@@ -136,7 +137,7 @@ fn is_known(call: &Call<'_, Plugins>, name: &str) -> Result<(), ApiError> {
     Err(RolloutError::Unknown { name: name.to_owned(), kind: Some(CHECK) }.into())
 }
 
-/// `hosts` and `secrets`, with commas between them.
+/// Parses the comma-separated `hosts` and `secrets`.
 fn listed(call: &Call<'_, Plugins>) -> Granted {
     let list = |key: &str| -> BTreeSet<String> {
         let parts = call.params.get(key).unwrap_or_default().split(',').map(str::trim);

@@ -1,4 +1,4 @@
-//! `/v3/admin/muster/plugins/labels`: what push filters are told of subscribers, and what operators change of it on all members.
+//! `/v3/admin/muster/plugins/labels`: lists and changes the subscriber labels that push filters receive.
 
 use super::V3;
 use crate::http::Plugins;
@@ -15,9 +15,9 @@ use muster_protocols::later;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// They count for every filter.
+/// Labels affect every filter.
 const EVERY: Place<'static> = Place::own(Thing::Plugins, "*");
-/// Labels of one network, and characters of a name and of a value.
+/// Maximum number of labels of one network.
 const MOST_LABELS: usize = 32;
 const LONGEST: usize = 256;
 
@@ -28,7 +28,7 @@ pub(super) fn routes(table: &mut Routes<'_, Plugins>) {
     table.write(V3, POST, path("unlabel"), later!(unlabel));
 }
 
-/// What counts on this node, the narrowest network first. Of those that an address is in the first one counts.
+/// Lists the effective labels, most specific network first. The first that contains an address applies.
 fn show(call: &Call<'_, Plugins>) -> Outcome {
     call.allow(EVERY)?;
     let networks = call.app.binder.filters.networks();
@@ -44,13 +44,13 @@ fn show(call: &Call<'_, Plugins>) -> Outcome {
 
 async fn label(call: &Call<'_, Plugins>) -> Outcome {
     let labels: BTreeMap<String, String> = serde_json::from_str(call.params.required("labels")?)
-        .map_err(|error| ApiError::illegal(format!("labels: must be a JSON object of texts: {error}")))?;
+        .map_err(|error| ApiError::illegal(format!("labels: must be a JSON object of strings: {error}")))?;
     let is_long = |text: &String| text.chars().count() > LONGEST;
     if labels.is_empty() || labels.len() > MOST_LABELS {
         return Err(ApiError::illegal(format!("labels: must be 1 to {MOST_LABELS}")));
     }
     if labels.iter().any(|(name, value)| name.is_empty() || is_long(name) || is_long(value)) {
-        let text = format!("labels: names and values may have {LONGEST} characters, and a name at least one");
+        let text = format!("labels: names must not be empty, and names and values are limited to {LONGEST} characters");
         return Err(ApiError::illegal(text));
     }
     say(call, Some(labels)).await
@@ -60,7 +60,7 @@ async fn unlabel(call: &Call<'_, Plugins>) -> Outcome {
     say(call, None).await
 }
 
-/// Answered when it is in the log of a majority and in force here; the other members follow with the log.
+/// Commits a change, and responds once it is effective on this node.
 async fn say(call: &Call<'_, Plugins>, labels: Option<BTreeMap<String, String>>) -> Outcome {
     call.allow(EVERY)?;
     let network = call.params.required("network")?;
@@ -70,17 +70,18 @@ async fn say(call: &Call<'_, Plugins>, labels: Option<BTreeMap<String, String>>)
         ApiError::illegal(text.to_owned())
     })?;
     let network = network.trunc().to_string();
-    tracing::info!(network, ?labels, "an operator changes what filters are told of subscribers");
+    tracing::info!(network, ?labels, "changing subscriber labels");
     let command = Command::SetLabels { network: network.clone(), labels };
     match call.app.naming.carry_out(command).await.map_err(RolloutError::from)? {
         LabelsOutcome::TooMany => {
             Err(ApiError::illegal(format!("{MOST_NETWORKS} networks have labels already")))
         }
         LabelsOutcome::Missing => Err(ApiError::illegal(format!(
-            "{network} has no labels by a command; `muster plugin labels` lists all"
+            "{network} has no cluster-wide labels; see `muster plugin labels`"
         ))),
         LabelsOutcome::Done => {
-            // What it changed is among the rows when the loop has answered; while the node stops it does not matter.
+            // An empty step waits until the executor has applied the change. Failure means that the node is
+            // shutting down.
             let _ = call.app.naming.step(|_, _| ()).await;
             call.app.binder.follow().await;
             show(call)

@@ -1,4 +1,4 @@
-//! v3: what clients call, what operators call, and Muster's own additions.
+//! v3: the client API, the admin API and Muster's extensions.
 
 mod admin;
 mod client;
@@ -12,10 +12,10 @@ use super::Plugins;
 use super::error::Dialect;
 use super::router::{Family, Routes, Table, Version};
 
-/// Everything of v3; never switched off.
+/// The v3 routes, which cannot be disabled.
 pub(super) const V3: Family = Family::new(Version::V3, Dialect::Envelope);
 
-/// Adds all routes of `/v3/client/ns` and `/v3/admin/ns`, and what explains them.
+/// Registers `/v3/client/ns`, `/v3/admin/ns` and the explain routes.
 pub(crate) fn routes(table: &mut Table<'_>) {
     client::routes(table);
     admin::routes(table);

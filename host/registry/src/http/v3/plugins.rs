@@ -1,4 +1,4 @@
-//! `/v3/admin/muster/plugins`: every plugin with its versions, and what operators do with them.
+//! `/v3/admin/muster/plugins`: lists plugins and controls their rollouts.
 
 use super::V3;
 use crate::http::Plugins;
@@ -16,7 +16,7 @@ use muster_wasm::{PluginInfo, PluginState};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Time for the answer of another member.
+/// Timeout of a request to another member.
 const MEMBER_MOST: Duration = Duration::from_secs(3);
 
 pub(super) fn routes(table: &mut Routes<'_, Plugins>) {
@@ -29,7 +29,7 @@ pub(super) fn routes(table: &mut Routes<'_, Plugins>) {
     table.write(V3, POST, path("/quarantine"), later!(quarantine));
 }
 
-/// Every plugin with what it says of itself, how its calls went, and its versions.
+/// Lists every plugin with its descriptor, call statistics and versions.
 fn plugins(call: &Call<'_, Plugins>) -> Outcome {
     let mut infos = call.app.plugins.list();
     infos.retain(|info| call.sees(Place::own(Thing::Plugins, &info.name)));
@@ -43,11 +43,10 @@ fn plugins(call: &Call<'_, Plugins>) -> Outcome {
     reply::data(&shown.collect::<Vec<_>>())
 }
 
-/// The versions alone, those of plugins that were never accepted among them; with `name` those of one plugin, with
-/// `scope=cluster` those of every member.
+/// Lists versions, including rejected ones: of one plugin with `name`, and of every member with
+/// `scope=cluster`.
 async fn versions(call: &Call<'_, Plugins>) -> Outcome {
     let name = call.params.get("name");
-    // all of them, or the one that is named
     call.allow(Place::own(Thing::Plugins, name.unwrap_or("*")))?;
     let here = call.app.lives.versions(name);
     match call.params.or("scope", "node") {
@@ -57,7 +56,7 @@ async fn versions(call: &Call<'_, Plugins>) -> Outcome {
     }
 }
 
-/// Every member of the list with what it answers, this node first.
+/// Collects every member's versions, this node first.
 async fn on_members(call: &Call<'_, Plugins>, name: Option<&str>, here: Vec<Value>) -> Vec<Value> {
     let members = call.app.members.members(|_| true);
     let asked = members.iter().skip(1).map(async |member| {
@@ -71,7 +70,7 @@ async fn on_members(call: &Call<'_, Plugins>, name: Option<&str>, here: Vec<Valu
             "member": member.address,
             "state": member.state,
             "plugins": answer,
-            "error": answer.is_none().then_some("it is not reached, or does not answer"),
+            "error": answer.is_none().then_some("unreachable or not responding"),
         })
     });
     let others = futures_util::future::join_all(asked).await;
@@ -119,10 +118,10 @@ fn setting(spec: &SettingSpec) -> Value {
     })
 }
 
-/// The component is the body, its manifest the parameter `manifest`, its signatures `signature`. Answered when it is stored; the rest is to be
-/// seen under `versions`.
+/// Installs the component in the body, with the parameters `manifest` and `signature`. Responds once it is
+/// stored; `versions` shows the progress.
 async fn install(call: &Call<'_, Plugins>) -> Outcome {
-    // as they were written: the signatures are of the bytes
+    // Use the raw values, because the signatures cover the exact bytes.
     let text = |name: &str| call.params.raw(name).map(|text| Bytes::copy_from_slice(text.as_bytes()));
     let manifest = text("manifest").ok_or_else(|| ApiError::missing("manifest"))?;
     if call.body.is_empty() {
@@ -162,7 +161,7 @@ async fn ask(call: &Call<'_, Plugins>, wish: Wish) -> Outcome {
     Ok(reply::data_ok())
 }
 
-/// The plugin that `name`, and `kind` where the name does not say it, mean.
+/// Resolves the `name` and optional `kind` parameters to one plugin.
 fn whom(call: &Call<'_, Plugins>) -> Result<(PluginKind, String), ApiError> {
     let name = call.params.required("name")?.to_owned();
     let kind = call.params.get("kind").map(|word| {

@@ -1,4 +1,4 @@
-//! Holds `host/server/METRICS.md` and the example alerts to what there is.
+//! Checks the metrics reference and the example alerts against the metric definitions.
 
 use super::all::{CURRENT, FORMER};
 use super::text::{Kind, Metric};
@@ -23,7 +23,7 @@ fn table() -> String {
     format!("| metric | type | labels | says |\n|---|---|---|---|\n{rows}")
 }
 
-/// Names of metrics in a text.
+/// Returns the metric names that occur in `text`.
 fn names(text: &str) -> BTreeSet<&str> {
     let words = text.split(|one: char| !one.is_ascii_alphanumeric() && one != '_');
     words.filter(|word| word.starts_with("muster_") || word.starts_with("process_")).collect()

@@ -1,7 +1,6 @@
-//! Numbers of the node in Prometheus's text format, at `/metrics` and where Nacos has them.
+//! Serves metrics in the Prometheus text format, at `/metrics` and at Nacos's path.
 //!
-//! What there is stands in `all`, how it is written in `text`. A node in trouble answers here as well: what does not
-//! say its numbers in time is left out.
+//! An overloaded node still responds: sources that time out are omitted.
 
 mod all;
 #[cfg(test)]
@@ -36,49 +35,35 @@ use text::{Metric, Text};
 use tokio::time::timeout;
 
 const PLAIN: Family = Family::new(Version::V3, Dialect::Text);
-/// Time for the naming loop to say its numbers.
 const NUMBERS_MOST: Duration = Duration::from_secs(2);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Where scrapers look, with or without the context path in front.
+/// The scrape path, served with and without the context path.
 pub(crate) const PATH: &str = "/metrics";
 
-/// Where the numbers come from.
+/// The sources of the metrics.
 pub(crate) struct Numbers {
-    /// what the node says of itself
     pub(crate) status: Arc<NodeStatus>,
-    /// its durable data
     pub(crate) overview: Overview,
-    /// the same, for what is quarantined
     pub(crate) store: Store,
-    /// the registry
     pub(crate) naming: NamingHandle,
-    /// the configurations
     pub(crate) configs: Configs,
-    /// the members
     pub(crate) members: Roster,
-    /// where they come from
     pub(crate) lookup: LookupHandle,
-    /// connections to them
     pub(crate) links: Option<Links>,
-    /// pushes by UDP
     pub(crate) pushes: UdpPush,
-    /// connections of clients
     pub(crate) grpc: Arc<grpc::Server>,
-    /// the plugins
     pub(crate) plugins: PluginHost,
-    /// versions that come and go
     pub(crate) rollouts: Rollouts,
 }
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Routes<'_, Numbers>) {
     for path in [PATH, "/actuator/prometheus"] {
         table.read(PLAIN, GET, path, later!(metrics));
     }
 }
 
-/// With `former=false` without the metrics that have other names now.
+/// `former=false` omits the deprecated metric names.
 async fn metrics(call: &Call<'_, Numbers>) -> Outcome {
     let mut text = Text::new(call.params.flag("former", call.spelling())?.unwrap_or(true));
     let app = call.app;
@@ -168,7 +153,6 @@ fn of_distro(text: &mut Text, distro: &DistroCounters) {
     text.one(&all::DISTRO_DISBELIEVED, distro.disbelieved);
 }
 
-/// The durable data and their group.
 fn of_raft(text: &mut Text, durable: &Durable) {
     let Durable { raft, progress, elections, disk, .. } = durable;
     let mut roles = text.metric(&all::RAFT_ROLE);
@@ -203,7 +187,6 @@ fn of_raft(text: &mut Text, durable: &Durable) {
     text.known(&all::DISK_SIZE, *total);
 }
 
-/// Where the member list comes from, and how asking there goes.
 fn of_lookup(text: &mut Text, lookup: &LookupProgress) {
     text.metric(&all::LOOKUP).add(&[lookup.kind().as_str()], 1);
     text.one(&all::LOOKUP_HEALTHY, u8::from(lookup.is_healthy()));
@@ -213,7 +196,6 @@ fn of_lookup(text: &mut Text, lookup: &LookupProgress) {
     text.one(&all::LOOKUP_SWITCHES, lookup.switches());
 }
 
-/// Connections to other members.
 fn of_links(text: &mut Text, links: &LinkCounters) {
     text.one(&all::PEERS_CONNECTED, links.connected);
     text.one(&all::PEER_SENT, links.sent_bytes);
@@ -247,7 +229,6 @@ fn of_grpc_requests(text: &mut Text, grpc: &grpc::Server) {
     }
 }
 
-/// Pushes by UDP.
 fn of_pushes(text: &mut Text, pushes: &PushCounters) {
     text.one(&all::UDP_PUSHES, pushes.total);
     text.one(&all::UDP_ACKNOWLEDGED, pushes.succeeded);
@@ -257,7 +238,6 @@ fn of_pushes(text: &mut Text, pushes: &PushCounters) {
     text.one(&all::UDP_PENDING, pushes.pending);
 }
 
-/// Connections of gRPC clients, and pushes to them.
 fn of_grpc(text: &mut Text, grpc: &GrpcCounters) {
     text.one(&all::GRPC_CONNECTIONS, grpc.connections);
     text.one(&all::GRPC_HELD, grpc.held_bytes);
@@ -269,17 +249,16 @@ fn of_grpc(text: &mut Text, grpc: &GrpcCounters) {
     text.one(&all::GRPC_DROPPED, grpc.dropped);
 }
 
-/// One version of a plugin that is called: the active one, or one on its way beside it.
+/// A plugin version that is being called: the active one or a candidate.
 struct Series {
     role: &'static str,
     info: PluginInfo,
 }
 
 impl Series {
-    /// Of all plugins, of which an operator has a few.
     fn of(active: Vec<PluginInfo>, views: &[View]) -> Vec<Self> {
         let candidates = views.iter().filter_map(|view| view.candidate.as_ref());
-        // on probation it is the active one
+        // A candidate on probation is already listed as active.
         let beside = candidates.filter(|candidate| candidate.rollout.stage() != Stage::Probation);
         let beside = beside.filter_map(CandidateView::info).map(|info| Self { role: "candidate", info });
         active.into_iter().map(|info| Self { role: "active", info }).chain(beside).collect()
@@ -321,7 +300,6 @@ fn of_plugins(text: &mut Text, plugins: &[Series]) {
     by(&all::PLUGIN_VERDICTS, |plugin| &plugin.counters.verdicts);
 }
 
-/// Versions that come and go: the stage of each, and how they ended.
 fn of_rollouts(text: &mut Text, rollouts: &Rollouts) {
     let mut stages = text.metric(&all::PLUGIN_ROLLOUT);
     for view in rollouts.views().iter() {

@@ -5,25 +5,21 @@ use prometheus::TextEncoder;
 use prometheus::proto::{self, MetricFamily, MetricType};
 use std::time::Duration;
 
-/// What a metric is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// only rises, from 0 at the start of the node
     Counter,
-    /// rises and falls
     Gauge,
-    /// how many were at most so large
     Histogram,
 }
 
-/// One metric, as scrapers and the docs are told of it.
+/// The definition of a metric.
 #[derive(Debug)]
 pub(super) struct Metric {
     pub(super) name: &'static str,
     pub(super) kind: Kind,
-    /// names of its labels, in the order in which their values are given
+    /// Label names, in the order in which values are passed.
     pub(super) labels: &'static [&'static str],
-    /// what it says, with its unit where the name has none; one line
+    /// One line, with the unit if the name has none.
     pub(super) help: &'static str,
 }
 

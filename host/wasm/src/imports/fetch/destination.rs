@@ -5,25 +5,24 @@ use crate::net::tls::{Plan, Wishes};
 use http::Uri;
 use std::net::SocketAddr;
 
-/// Bytes of a body that a health check gets at most.
+/// Maximum response body for a health check, in bytes.
 pub(super) const CHECK_BODY: usize = 64 << 10;
 
-/// Bytes of a body that a lookup gets at most.
+/// Maximum response body for a lookup, in bytes.
 pub(super) const LOOKUP_BODY: usize = 1 << 20;
 
-/// Where a request goes.
 pub(super) struct Destination {
     pub(super) tls: Option<Plan>,
     pub(super) host: Peer,
     pub(super) authority: String,
     pub(super) path: String,
     pub(super) most: usize,
-    /// the guest may say which host it means
+    /// Whether the guest may set the `Host` header.
     pub(super) own_host: bool,
 }
 
 impl Destination {
-    /// The target over TLS. A server that has several names wants to be asked by the one that it is told.
+    /// Enables TLS to the target. The authority follows the server name, as virtual hosts require.
     pub(super) fn over(self, tls: Plan, how: &Wishes) -> Self {
         let port = match &self.host {
             Peer::Addresses(addresses) => addresses.first().map_or(0, SocketAddr::port),
@@ -58,28 +57,28 @@ pub(super) fn wrong_url(what: &str) -> FetchError {
     FetchError::Other(format!("the endpoint's URL {what}"))
 }
 
-/// An empty path asks for the URL as it stands; another one replaces the URL's path, never its host. Of a secure one also the
-/// name that its certificate has to be for.
+/// Parses an endpoint URL. A non-empty `path` replaces the URL's path, never its host. For HTTPS, also
+/// returns the name that the certificate must match.
 pub(super) fn endpoint_of(
     url: &str,
     path: &str,
     most: usize,
 ) -> Result<(Destination, Option<String>), FetchError> {
     let wrong = wrong_url;
-    let uri: Uri = url.parse().map_err(|_| wrong("cannot be read"))?;
+    let uri: Uri = url.parse().map_err(|_| wrong("is invalid"))?;
     let secure = match uri.scheme_str() {
         Some("http") => false,
         Some("https") => true,
         _ => return Err(wrong("must begin with http:// or https://")),
     };
-    let authority = uri.authority().ok_or_else(|| wrong("names no host"))?;
+    let authority = uri.authority().ok_or_else(|| wrong("has no host"))?;
     if authority.as_str().contains('@') {
-        return Err(wrong("must not hold a user"));
+        return Err(wrong("must not contain user information"));
     }
     let name = authority.host().trim_matches(['[', ']']).to_owned();
     let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
     if port == 0 {
-        return Err(wrong("names port 0"));
+        return Err(wrong("must not use port 0"));
     }
     let own = uri.path_and_query().map_or("/", |path| path.as_str());
     let own_name = secure.then(|| name.clone());

@@ -6,28 +6,26 @@ use crate::sanitize::one_line;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::Full;
 
-/// Bytes of a whole header section.
+/// Maximum size of a header section.
 pub(super) const HEADER_BYTES: usize = 64 << 10;
 
-/// Lines of a header section that a plugin sends.
 const HEADER_LINES: usize = 100;
 
-/// Bytes of a path that is asked for.
 const PATH_BYTES: usize = 8 << 10;
 
 pub(super) type Outgoing = http::Request<Full<bytes::Bytes>>;
 
 pub(super) fn prepare(destination: &Destination, request: Request) -> Result<Outgoing, FetchError> {
     let other = |text: &str| FetchError::Other(text.to_owned());
-    let method = Method::from_bytes(request.method.as_bytes()).map_err(|_| other("not a method"))?;
+    let method = Method::from_bytes(request.method.as_bytes()).map_err(|_| other("invalid method"))?;
     if method == Method::CONNECT {
         return Err(FetchError::Denied);
     }
     let path = &destination.path;
     if !path.starts_with('/') || path.len() > PATH_BYTES {
-        return Err(other("the path must begin with / and have at most 8 KiB"));
+        return Err(other("the path must begin with / and be at most 8 KiB"));
     }
-    let uri: Uri = path.parse().map_err(|_| other("the path cannot be read"))?;
+    let uri: Uri = path.parse().map_err(|_| other("invalid path"))?;
     let mut outgoing = http::Request::new(Full::new(bytes::Bytes::from(request.body)));
     *outgoing.method_mut() = method;
     *outgoing.uri_mut() = uri;
@@ -35,7 +33,7 @@ pub(super) fn prepare(destination: &Destination, request: Request) -> Result<Out
     Ok(outgoing)
 }
 
-/// The guest's headers without those that are the host's business.
+/// Builds the request headers. Framing headers are reserved for the host.
 fn headers(destination: &Destination, given: &[(String, String)]) -> Result<HeaderMap, FetchError> {
     let other = |text: String| FetchError::Other(one_line(&text, 256));
     if given.len() > HEADER_LINES
@@ -45,9 +43,9 @@ fn headers(destination: &Destination, given: &[(String, String)]) -> Result<Head
     }
     let mut headers = HeaderMap::new();
     for (name, value) in given {
-        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| other(format!("header {name:?}")))?;
-        // the value may be a password: it is not repeated
-        let value = HeaderValue::from_str(value).map_err(|_| other(format!("value of header {name}")))?;
+        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| other(format!("invalid header name {name:?}")))?;
+        // The value may be a password, so it is not included in the error.
+        let value = HeaderValue::from_str(value).map_err(|_| other(format!("invalid value for header {name}")))?;
         let framing = [
             header::CONTENT_LENGTH,
             header::TRANSFER_ENCODING,

@@ -47,8 +47,8 @@ fn a_check_may_name_a_virtual_host() {
     assert_eq!(named.headers()[header::HOST], "shop.example");
 }
 
-/// What comes of these bytes as the answer of a target.
-#[allow(clippy::disallowed_methods, reason = "it ends with the test")]
+/// Fetches from a server that responds with `bytes`.
+#[allow(clippy::disallowed_methods, reason = "the task ends with the test")]
 async fn answered(bytes: String) -> Answer {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -22,10 +22,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Lines of a header section that a server answers. What bounds it is [`HEADER_BYTES`].
+/// Maximum number of response headers. The effective limit is [`MAX_HEADER_BYTES`].
 const ANSWER_LINES: usize = 500;
 
-/// The guest may want to wait for less than the rest of its call.
+/// Applies the guest's timeout, which may be shorter than the call's deadline.
 pub(super) async fn within<T>(ends: Option<Instant>, what: impl Future<Output = T>) -> Result<T, FetchError> {
     match ends {
         None => Ok(what.await),
@@ -33,7 +33,7 @@ pub(super) async fn within<T>(ends: Option<Instant>, what: impl Future<Output = 
     }
 }
 
-/// Where the machine finds a host.
+/// Resolves a host with the system resolver.
 async fn resolved(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
     let found = match name.parse() {
         Ok(address) => return Ok(vec![SocketAddr::new(address, port)]),
@@ -46,12 +46,12 @@ async fn resolved(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> 
     Ok(found.iter().map(|address| SocketAddr::new(*address, port)).collect())
 }
 
-/// What a name stands for.
+/// Resolves a name with the stub resolver.
 pub(super) async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<Vec<IpAddr>, FetchError> {
     let said = |error| match error {
         DnsError::Missing => FetchError::Unreachable,
         DnsError::TimedOut => FetchError::TimedOut,
-        DnsError::BadName => FetchError::Other("the endpoint's URL has no name that can be looked up".into()),
+        DnsError::BadName => FetchError::Other("the endpoint's URL has an invalid host name".into()),
         DnsError::Other(text) => FetchError::Other(one_line(&text, 256)),
     };
     let servers = dns::servers(server).await.map_err(said)?;
@@ -93,7 +93,7 @@ pub(super) async fn exchange(
     }
 }
 
-/// `tls` explains errors of a stream that it made.
+/// Sends the request on `stream`. `tls` is used to explain TLS errors.
 async fn talk<S>(stream: S, request: Outgoing, most: Option<usize>, tls: Option<&Plan>) -> Answer
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -101,13 +101,13 @@ where
     let bad = |error: hyper::Error| match tls.and_then(|tls| Some(tls.explain(of_tls(&error)?))) {
         Some(why) => FetchError::Tls(one_line(&why, 256)),
         None => {
-            // of a request that the connection did not live to send, the cause says more
+            // If the connection closed before the request was sent, the cause is more informative.
             let cause = error.source().filter(|_| error.is_canceled()).map(ToString::to_string);
             FetchError::BadResponse(one_line(&cause.unwrap_or_else(|| error.to_string()), 256))
         }
     };
-    // what other clients take without a word says nothing against a server: folded lines, which have to be read as
-    // spaces (RFC 9112, section 5.2), a space before the colon, and lines that are no header at all
+    // Tolerate what other clients accept: folded lines, which must be read as spaces (RFC 9112, section 5.2),
+    // a space before the colon, and malformed header lines.
     let (mut sender, connection) = http1::Builder::new()
         .allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)
@@ -125,18 +125,19 @@ where
     tokio::select! {
         biased;
         answer = &mut answer => answer,
-        // what is left of the answer is in memory by now, or the connection broke
+        // The rest of the response is already buffered, or the connection failed.
         _ = &mut connection => answer.await,
     }
 }
 
-/// What TLS had against it: with 1.3 a server says only after the handshake that it wants another certificate of ours.
+/// Returns the underlying TLS error. With TLS 1.3, a server rejects the client certificate only after the
+/// handshake.
 fn of_tls(error: &hyper::Error) -> Option<&io::Error> {
     let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
     causes.find_map(|cause| cause.downcast_ref().filter(|error| tls::is_of_tls(error)))
 }
 
-/// The answer with a body of at most `most` bytes; none keeps nothing but the status.
+/// Reads the response with at most `max_body` bytes of body. `None` keeps only the status.
 async fn collect(response: http::Response<Incoming>, most: Option<usize>) -> Answer {
     let (head, mut incoming) = response.into_parts();
     let pair = |(name, value): (&HeaderName, &HeaderValue)| {
@@ -144,7 +145,7 @@ async fn collect(response: http::Response<Incoming>, most: Option<usize>) -> Ans
     };
     let headers = if most.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
     let (mut body, mut cut) = (Vec::new(), false);
-    // what nobody wants is read as well, within bounds: a server may count it as an error when it is not
+    // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
     let mut room = most.unwrap_or(CHECK_BODY);
     while let Some(frame) = incoming.frame().await {
         let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;

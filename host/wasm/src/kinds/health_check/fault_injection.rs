@@ -1,4 +1,4 @@
-//! What a version says of targets that are ill, before it judges anybody.
+//! Fault injection: tests a plugin version against failing targets before it checks real instances.
 
 use super::{HealthCheck, ask, taped};
 use crate::error::PluginError;
@@ -18,42 +18,43 @@ use std::time::Duration;
 use tokio::net::TcpSocket;
 use tokio::time::Instant;
 
-/// How often each illness is shown: a version may be wrong every tenth time only.
+/// Maximum number of rounds per fault. A version may be wrong only every tenth time.
 const ROUNDS: u32 = 64;
-/// Rounds that there are in any case, and the time for all others.
+/// Number of rounds that always run, and the time budget for further ones.
 const LEAST: u32 = 3;
 const PATIENCE: Duration = Duration::from_millis(700);
 
-/// Why a version may judge nobody.
+/// Reason why a version failed fault injection.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fooled {
-    /// it takes an ill target for a healthy one
+    /// It reports a failing target as healthy.
     #[error("it passes a target that {}", .0.does())]
     Passes(Illness),
-    /// it has no answer in time, or breaks
-    #[error("it breaks on a target that {}: {why}", .illness.does())]
+    /// It traps or exceeds its time limits.
+    #[error("it crashes on a target that {}: {why}", .illness.does())]
     Breaks {
-        /// what the target does
+        /// The injected fault.
         illness: Illness,
-        /// how it ended
+        /// The resulting error.
         why: String,
     },
 }
 
 impl HealthCheck {
-    /// Shows this version targets that are ill, which nobody dials; only one with sockets of its own dials a port of this machine.
+    /// Tests this version against simulated failing targets. Nothing is dialled, except a local port if the
+    /// plugin uses WASI sockets.
     ///
     /// # Errors
-    /// [`Fooled`]
+    /// Returns [`FaultInjectionError`] if the version passes a failing target or crashes.
     pub fn meets_the_ill(&self, call: CheckCall) -> BoxFuture<'_, Result<(), Fooled>> {
         Box::pin(self.shown(call, None))
     }
 
-    /// Has it check a real target, and then that target as it would be if it were ill. Answers whether it was well, so that there
-    /// was something to spoil.
+    /// Records a probe of a real target, then replays it with injected faults. Returns `false` if the target
+    /// was not healthy, so that nothing could be injected.
     ///
     /// # Errors
-    /// [`Fooled`]
+    /// Returns [`FaultInjectionError`] if the version passes a failing target or crashes.
     pub fn meets_the_spoilt(&self, call: CheckCall) -> BoxFuture<'_, Result<bool, Fooled>> {
         Box::pin(async move {
             let plugin = self.of.current();
@@ -76,13 +77,13 @@ impl HealthCheck {
         let name = plugin.name.clone();
         let shown = self.host.run(&name, async move {
             if plugin.manifest.grants.wasi_sockets {
-                // What it does with sockets of its own does not pass through the host.
+                // Traffic on WASI sockets bypasses the host.
                 refused(&plugin, call).await
             } else {
                 all_shown(&plugin, call, well.as_deref()).await
             }
         });
-        // a host that is being stopped makes nothing active
+        // A host that is shutting down activates nothing.
         shown.await.unwrap_or(Ok(()))
     }
 }
@@ -98,13 +99,13 @@ async fn all_shown(
             break;
         }
         for illness in Illness::ALL {
-            // nothing of this waits, and others want these threads, too
+            // Nothing here blocks, so yield to other tasks on these threads.
             tokio::task::yield_now().await;
             let steps = match well {
                 None => illness.born(|bytes| chance.fill_bytes(bytes)),
                 Some(steps) if !illness.touches(steps) => continue,
                 Some(steps) => {
-                    // What it says of the next target must not depend on this one.
+                    // The verdict on the next target must not depend on this one.
                     let _ = look(plugin, &call, steps.to_vec(), round).await;
                     let mut steps = steps.to_vec();
                     illness.spoil(&mut steps, |bytes| chance.fill_bytes(bytes));
@@ -113,16 +114,16 @@ async fn all_shown(
             };
             let (mut result, read) = look(plugin, &call, steps.clone(), round).await;
             if is_broken(&result).is_some() {
-                // this machine may have been busy
+                // Retry in case the machine was busy.
                 (result, _) = look(plugin, &call, steps, round).await;
             }
             if let Some(why) = is_broken(&result) {
                 return Err(Fooled::Breaks { illness, why });
             }
             let passes = match result {
-                // who does not listen cannot know
+                // A check that never reads cannot detect a bad response.
                 Ok(Verdict { outcome: Outcome::Passed, .. }) => read || !illness.is_in_answers(),
-                // settings may say that a wrong answer is a warning
+                // Settings may map a bad response to a warning.
                 Ok(Verdict { outcome: Outcome::Warning, .. }) => !illness.is_in_answers(),
                 _ => false,
             };
@@ -134,9 +135,9 @@ async fn all_shown(
     Ok(())
 }
 
-/// Has it dial a port of this machine that refuses. Where there is none to have, it is shown nothing.
+/// Probes a local port that refuses connections. Skipped if no port can be bound.
 async fn refused(plugin: &Plugin<CheckWorld>, call: CheckCall) -> Result<(), Fooled> {
-    // It is ours, so that nobody else answers there, and nobody listens.
+    // Bind without listening, so that no other process can accept on the port.
     let port = TcpSocket::new_v4().and_then(|port| {
         port.bind((Ipv4Addr::LOCALHOST, 0).into())?;
         Ok((port.local_addr()?, port))
@@ -154,7 +155,7 @@ async fn refused(plugin: &Plugin<CheckWorld>, call: CheckCall) -> Result<(), Foo
         let dials = || ask(plugin, &call, Opening::None, None, None, false);
         let mut result = dials().await.result;
         if is_broken(&result).is_some() {
-            // this machine may have been busy
+            // Retry in case the machine was busy.
             result = dials().await.result;
         }
         if let Some(why) = is_broken(&result) {
@@ -167,7 +168,7 @@ async fn refused(plugin: &Plugin<CheckWorld>, call: CheckCall) -> Result<(), Foo
     Ok(())
 }
 
-/// One call whose target is these steps, in an instance that has seen others. Answers whether it listened, too.
+/// Runs one probe against `steps` in a reused instance. Also returns whether the guest read a response.
 async fn look(
     plugin: &Plugin<CheckWorld>,
     call: &CheckCall,
@@ -179,7 +180,8 @@ async fn look(
     (result, tape.has_listened())
 }
 
-/// How a call ended that the guest broke, or did not end. What it says itself that it cannot tell is an answer.
+/// Returns the error if the guest trapped or exceeded its time limits. A fault that it reports itself is not
+/// a crash.
 fn is_broken(result: &Result<Verdict, Failure>) -> Option<String> {
     let Err(Failure::Plugin(error)) = result else { return None };
     let broke =

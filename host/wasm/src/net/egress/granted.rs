@@ -1,4 +1,4 @@
-//! What the operator grants, which may change while plugins are called.
+//! Host grants from the operator, which can change at runtime.
 
 use super::HostRule;
 use arc_swap::ArcSwap;
@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// The places that one plugin is granted now. All its versions and instances look here at every dial.
+/// Hosts currently granted to one plugin. All its versions and instances read this on every dial.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Granted(Arc<ArcSwap<Vec<HostRule>>>);
 
@@ -23,7 +23,7 @@ impl From<Vec<HostRule>> for Granted {
     }
 }
 
-/// What all plugins are granted, by their names.
+/// Host grants of all plugins, by name.
 #[derive(Debug, Default)]
 pub(crate) struct Operator(Mutex<BTreeMap<String, Granted>>);
 
@@ -32,13 +32,13 @@ impl Operator {
         Self(Mutex::new(hosts.into_iter().map(|(name, hosts)| (name, hosts.into())).collect()))
     }
 
-    /// What this plugin is granted, now and later.
+    /// Returns a live handle to the plugin's grants.
     pub(crate) fn of(&self, plugin: &str) -> Granted {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.entry(plugin.to_owned()).or_default().clone()
     }
 
-    /// From now on this plugin is granted these, and no others.
+    /// Replaces the plugin's grants.
     pub(crate) fn grant(&self, plugin: &str, hosts: Vec<HostRule>) {
         self.of(plugin).0.store(Arc::new(hosts));
     }
@@ -54,7 +54,7 @@ mod tests {
         let operator = Operator::new(BTreeMap::from([("other".into(), rules("10.0.0.0/8:443"))]));
         let beyond = Beyond { requested: rules("10.0.0.0/8:443"), granted: operator.of("ping") };
         let reaches = || beyond.allows(None, "10.1.2.3".parse().unwrap(), 443).is_ok();
-        assert!(!reaches(), "that is granted to another one");
+        assert!(!reaches(), "granted to another plugin");
         operator.grant("ping", rules("10.1.0.0/16:443"));
         assert!(reaches());
         operator.grant("ping", Vec::new());

@@ -9,7 +9,7 @@ fn rules(texts: &[&str]) -> Vec<HostRule> {
     texts.iter().map(|text| text.parse().unwrap()).collect()
 }
 
-/// Both sides say the same.
+/// Returns a policy with the same rules in the manifest and the settings.
 fn both(texts: &[&str]) -> Beyond {
     Beyond { requested: rules(texts), granted: rules(texts).into() }
 }
@@ -33,7 +33,7 @@ fn both_sides_have_to_allow_it_and_nothing_is_nothing() {
     assert_eq!(beyond(&["10.0.0.0/8:443"], &[]), Err(Lacking::Grant));
     assert_eq!(beyond(&["10.0.0.0/8:443"], &["10.2.0.0/16:443"]), Err(Lacking::Grant));
     assert_eq!(beyond(&["10.0.0.0/8:443"], &["10.1.0.0/16:*"]), Ok(()));
-    assert_eq!(beyond(&["auth.example:443"], &["10.0.0.0/8:443"]), Ok(()), "each in its own words");
+    assert_eq!(beyond(&["auth.example:443"], &["10.0.0.0/8:443"]), Ok(()), "by name on one side and by address on the other");
     assert_eq!(beyond(&["auth.example:80"], &["auth.example:443"]), Err(Lacking::Request), "another port");
     assert_eq!(beyond(&["other.example:443"], &["auth.example:443"]), Err(Lacking::Request));
     assert_eq!(beyond(&["AUTH.example.:443"], &["auth.example:1-1000"]), Ok(()));
@@ -76,7 +76,7 @@ fn a_special_place_in_other_clothes_is_the_same_place() {
         }
         assert!(reaches(exact, clothes), "{exact} names {clothes}");
     }
-    assert!(reaches("[64:ff9b::/96]:443", "64:ff9b::a00:1"), "10.0.0.1 is nothing special");
+    assert!(reaches("[64:ff9b::/96]:443", "64:ff9b::a00:1"), "10.0.0.1 is not a special address");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn network_around(address: IpAddr, length: u8) -> (IpNet, HostRule) {
 
 proptest! {
     #[test]
-    fn the_line_that_is_told_allows_what_was_refused(at in address(), port in 1_u16.., name: bool) {
+    fn hint_allows_the_denied_address(at in address(), port in 1_u16.., name: bool) {
         let name = name.then_some("x.example");
         let mut beyond = Beyond::default();
         while let Err(lacking) = beyond.allows(name, at, port) {
@@ -121,7 +121,7 @@ proptest! {
     }
 
     #[test]
-    fn a_rule_that_is_wider_than_a_special_place_never_leads_there(at in address(), length in 0_u8..=128) {
+    fn rule_wider_than_a_special_range_never_allows_it(at in address(), length in 0_u8..=128) {
         let (net, rule) = network_around(at, length);
         let allowed = Beyond { requested: vec![rule.clone()], granted: vec![rule.clone()].into() }.allows(None, at, 1).is_ok();
         let expected = special(at.to_canonical()).is_none_or(|special| special.contains(&net));
@@ -130,7 +130,7 @@ proptest! {
     }
 
     #[test]
-    fn what_one_side_lacks_nobody_gets(at in address(), port in 1_u16.., length in 0_u8..=128) {
+    fn rule_on_only_one_side_allows_nothing(at in address(), port in 1_u16.., length in 0_u8..=128) {
         let one = vec![network_around(at, length).1];
         let denied = Beyond { requested: one.clone(), granted: Vec::new().into() }.allows(None, at, port);
         prop_assert!(denied.is_err());
@@ -139,7 +139,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_breaks_the_reader(text in "\\PC{0,40}") {
+    fn parser_never_panics_and_round_trips(text in "\\PC{0,40}") {
         if let Ok(rule) = text.parse::<HostRule>() {
             prop_assert_eq!(rule.to_string().parse::<HostRule>().unwrap(), rule);
         }

@@ -1,5 +1,5 @@
-//! What was made of certificates and keys, kept by their contents: a check every second does not read them anew, and a secret
-//! that was changed counts from the next check on.
+//! Cache of TLS client configurations, keyed by certificate and key content. Frequent probes avoid parsing
+//! them again, and a changed secret takes effect on the next probe.
 
 use super::{Wishes, held, pem, verifier};
 use muster_core::plugin::{SettingProblem, Settings};
@@ -12,19 +12,19 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Configurations that are kept. Past it the oldest goes.
+/// Maximum number of cached configurations. The oldest is evicted first.
 const MOST: usize = 256;
-/// How long one is made use of. It remembers sessions, and a server whose session is resumed does not show its certificate: so it
-/// is seen in time that one has expired or was replaced.
+/// Lifetime of a configuration. It stores sessions, and a resumed session presents no certificate, so this
+/// limits how long an expired or replaced certificate goes unnoticed.
 const OLD: Duration = Duration::from_secs(60);
-/// Names of protocols, and bytes of one.
+/// Maximum number of ALPN protocols, and maximum length of a name in bytes.
 const PROTOCOLS: usize = 16;
 const PROTOCOL: usize = 255;
 
-/// Those of this process.
+/// The process-wide cache.
 pub(super) static CONFIGS: Configs = Configs(Mutex::new(VecDeque::new()));
 
-/// The newest last.
+/// Entries ordered from oldest to newest.
 pub(super) struct Configs(Mutex<VecDeque<Made>>);
 
 struct Made {
@@ -33,7 +33,7 @@ struct Made {
     at: Instant,
 }
 
-/// Everything that makes a difference.
+/// All inputs that affect a configuration.
 #[derive(Clone, PartialEq, Eq)]
 struct Recipe<'a> {
     any_name: bool,
@@ -71,8 +71,10 @@ impl<'a> Recipe<'a> {
 }
 
 impl Configs {
+    /// Returns the cached configuration, building it if needed.
+    ///
     /// # Errors
-    /// The setting that does not hold what it should.
+    /// Returns the setting whose value is invalid.
     pub(super) fn get(
         &self,
         wishes: &Wishes,
@@ -129,17 +131,17 @@ fn config(recipe: &Recipe<'_>, wishes: &Wishes) -> Result<ClientConfig, SettingP
     let mut config = match &wishes.identity {
         Some((certificate, key)) if !recipe.certificate.is_empty() => {
             let chain = pem::certificates(&recipe.certificate).map_err(|why| problem(certificate, why))?;
-            // people keep both in one file, too
+            // The certificate and key may be in the same file.
             let text = if recipe.key.is_empty() { &recipe.certificate } else { &recipe.key };
             let private = pem::key(text).map_err(|why| problem(key, why))?;
             builder.with_client_auth_cert(chain, private).map_err(|error| match error {
                 Error::InconsistentKeys(_) => {
-                    problem(key, format!("is not the key of the certificate in the setting {certificate:?}"))
+                    problem(key, format!("does not match the certificate in the setting {certificate:?}"))
                 }
-                Error::InvalidCertificate(_) => problem(certificate, "its certificate cannot be read".into()),
+                Error::InvalidCertificate(_) => problem(certificate, "contains a certificate that cannot be parsed".into()),
                 _ => problem(
                     key,
-                    "is a key of a kind that is not known: RSA, P-256, P-384 and Ed25519 are".into(),
+                    "has an unsupported key type; use RSA, P-256, P-384 or Ed25519".into(),
                 ),
             })?
         }

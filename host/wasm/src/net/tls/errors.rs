@@ -1,36 +1,36 @@
-//! Why there is no TLS, in words that an operator can act on. What follows is said of the server.
+//! Explains TLS failures in terms that an operator can act on.
 
 use super::Plan;
 use rustls::{AlertDescription as Alert, CertificateError, Error};
 use std::{fmt::Write as _, io};
 
-/// Names of a certificate that are repeated.
+/// Maximum number of certificate names listed in a message.
 const NAMES: usize = 3;
 
-/// What rustls says; none when the connection below it broke.
+/// Returns the rustls error, or `None` if the transport failed.
 pub(super) fn cause(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
 impl Plan {
-    /// Why `error` came about, in the handshake or after it.
+    /// Explains an error during or after the handshake.
     pub(crate) fn explain(&self, error: &io::Error) -> String {
         match cause(error) {
             Some(Error::InvalidCertificate(why)) => self.of_certificate(why),
             Some(Error::AlertReceived(alert)) => self.of_alert(*alert),
             Some(Error::NoApplicationProtocol) => self.no_protocol(),
-            Some(Error::InvalidMessage(_)) => "it does not speak TLS here".to_owned(),
-            Some(Error::PeerIncompatible(why)) => format!("it has no TLS in common with this node: {why:?}"),
+            Some(Error::InvalidMessage(_)) => "the server does not use TLS on this port".to_owned(),
+            Some(Error::PeerIncompatible(why)) => format!("the server has no TLS parameters in common with this node: {why:?}"),
             Some(other) => other.to_string(),
             None if error.kind() == io::ErrorKind::UnexpectedEof => {
-                "it closed the connection in the handshake".to_owned()
+                "the server closed the connection during the handshake".to_owned()
             }
             None => error.to_string(),
         }
     }
 
-    /// Why nothing can be read, where that is the doing of TLS. gRPC's own servers close a connection without a word when its
-    /// client has no certificate.
+    /// Explains a failed read if TLS caused it. gRPC's own servers close the connection without an alert when
+    /// the client has no certificate.
     pub(crate) fn explain_read(&mut self, read: &io::Result<usize>) -> Option<String> {
         match read {
             Ok(1..) => {
@@ -42,8 +42,8 @@ impl Plan {
             Ok(0) | Err(_) => {
                 let (setting, _) = self.wishes.identity.as_ref()?;
                 Some(format!(
-                    "it closed the connection after the handshake; it may want a client certificate, and there is none in \
-                     the setting {setting:?}"
+                    "the server closed the connection after the handshake; it may require a client \
+                     certificate, and the setting {setting:?} has none"
                 ))
             }
         }
@@ -53,7 +53,7 @@ impl Plan {
         match why {
             CertificateError::UnknownIssuer => self.of_issuer(""),
             CertificateError::BadSignature => {
-                self.of_issuer("; one has the name of its issuer, and another key")
+                self.of_issuer("; a CA has the issuer's name but a different key")
             }
             CertificateError::ExpiredContext { time, not_after } => {
                 format!(
@@ -62,7 +62,7 @@ impl Plan {
                 )
             }
             CertificateError::NotValidYetContext { time, not_before } => format!(
-                "the certificate is not valid for another {}; or is the clock of this node wrong?",
+                "the certificate is not valid for another {}; check this node's clock",
                 long(not_before.as_secs().saturating_sub(time.as_secs()))
             ),
             CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
@@ -76,13 +76,13 @@ impl Plan {
                 };
                 let mut names = presented.iter().take(NAMES).map(bare).collect::<Vec<_>>().join(", ");
                 if presented.len() > NAMES {
-                    // a String takes everything
+                    // Writing to a `String` cannot fail.
                     let _ = write!(names, " and {} more", presented.len() - NAMES);
                 }
                 format!("the certificate is not for {:?}, but for {names}", self.name)
             }
             CertificateError::Other(other) if other.to_string() == "UnsupportedCertVersion" => {
-                "the certificate is of an old version, which has no names; issue one with subjectAltName"
+                "the certificate uses an old X.509 version without names; issue one with subjectAltName"
                     .to_owned()
             }
             other => format!("the certificate is not valid: {other}"),
@@ -92,12 +92,12 @@ impl Plan {
     fn of_issuer(&self, more: &str) -> String {
         match &self.wishes.authorities {
             Some(setting) if self.trusts => {
-                format!("the certificate was issued by nobody in the setting {setting:?}{more}")
+                format!("the certificate was not issued by a CA in the setting {setting:?}{more}")
             }
             Some(setting) => format!(
-                "the certificate was issued by no public authority{more}; a private one belongs into the setting {setting:?}"
+                "the certificate was not issued by a public CA{more}; add a private CA to the setting {setting:?}"
             ),
-            None => format!("the certificate was issued by no public authority{more}"),
+            None => format!("the certificate was not issued by a public CA{more}"),
         }
     }
 
@@ -105,17 +105,17 @@ impl Plan {
         let identity = self.wishes.identity.as_ref().map(|(certificate, _)| certificate);
         match alert {
             Alert::NoApplicationProtocol => self.no_protocol(),
-            Alert::UnrecognisedName => format!("it has nothing of the name {:?}", self.name),
-            Alert::ProtocolVersion => "it speaks neither TLS 1.2 nor 1.3".to_owned(),
+            Alert::UnrecognisedName => format!("the server does not recognise the name {:?}", self.name),
+            Alert::ProtocolVersion => "the server supports neither TLS 1.2 nor 1.3".to_owned(),
             Alert::CertificateRequired | Alert::HandshakeFailure | Alert::BadCertificate if !self.shows => {
-                let says = if alert == Alert::CertificateRequired { "wants" } else { "may want" };
+                let says = if alert == Alert::CertificateRequired { "requires" } else { "may require" };
                 match identity {
                     Some(setting) => {
                         format!(
-                            "it {says} a client certificate, and there is none in the setting {setting:?}"
+                            "the server {says} a client certificate, and the setting {setting:?} has none"
                         )
                     }
-                    None => format!("it {says} a client certificate"),
+                    None => format!("the server {says} a client certificate"),
                 }
             }
             Alert::BadCertificate
@@ -129,18 +129,18 @@ impl Plan {
                 if self.shows =>
             {
                 let setting = identity.map(String::as_str).unwrap_or_default();
-                format!("it does not take the client certificate in the setting {setting:?}: {alert:?}")
+                format!("the server rejected the client certificate in the setting {setting:?}: {alert:?}")
             }
-            other => format!("it refused the handshake: {other:?}"),
+            other => format!("the server rejected the handshake: {other:?}"),
         }
     }
 
     fn no_protocol(&self) -> String {
-        format!("it speaks none of: {}", self.wishes.protocols.join(", "))
+        format!("the server supports none of these protocols: {}", self.wishes.protocols.join(", "))
     }
 }
 
-/// A time for people.
+/// Formats a duration for display.
 fn long(secs: u64) -> String {
     match secs {
         0..7_200 => format!("{} min", secs / 60),

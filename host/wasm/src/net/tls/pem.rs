@@ -1,45 +1,45 @@
-//! Certificates and keys as people have them: several in a text, with other text around them, lines that end as on Windows or
-//! are indented, and `\n` where a variable had no place for lines. What is said of them never repeats them.
+//! Lenient PEM parsing. Accepts bundles, surrounding text, CRLF, indentation and a literal `\n` from
+//! single-line variables. Errors never include the input.
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
-/// Bytes of a text: all public authorities are less.
+/// Maximum input size. The bundle of all public CAs is smaller.
 const MOST: usize = 512 << 10;
 
-/// All certificates of a text; at least one.
+/// Parses all certificates in `text`; there must be at least one.
 ///
 /// # Errors
-/// What is wrong with the text, to be said after its name.
+/// Returns a message to print after the setting's name.
 pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = tidy(text)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     match found {
         Ok(found) if found.is_empty() => {
-            Err("holds no certificate: it begins with -----BEGIN CERTIFICATE-----".to_owned())
+            Err("contains no certificate: expected -----BEGIN CERTIFICATE-----".to_owned())
         }
         Ok(found) => Ok(found),
-        Err(_) => Err("holds a certificate that was cut or changed".to_owned()),
+        Err(_) => Err("contains a truncated or corrupt certificate".to_owned()),
     }
 }
 
-/// The first private key of a text.
+/// Parses the first private key in `text`.
 ///
 /// # Errors
-/// As [`certificates`].
+/// See [`certificates`].
 pub(super) fn key(text: &str) -> Result<PrivateKeyDer<'static>, String> {
     let text = tidy(text)?;
     if text.contains("ENCRYPTED") {
-        return Err("holds a key with a passphrase: `openssl pkey -in FILE` writes it without".to_owned());
+        return Err("contains a key with a passphrase: decrypt it with `openssl pkey -in FILE`".to_owned());
     }
     let found = PrivateKeyDer::pem_slice_iter(text.as_bytes()).next();
     found
-        .ok_or_else(|| "holds no private key: it begins with -----BEGIN PRIVATE KEY-----".to_owned())?
-        .map_err(|_| "holds a key that was cut or changed".to_owned())
+        .ok_or_else(|| "contains no private key: expected -----BEGIN PRIVATE KEY-----".to_owned())?
+        .map_err(|_| "contains a truncated or corrupt key".to_owned())
 }
 
 fn tidy(text: &str) -> Result<String, String> {
     if text.len() > MOST {
-        return Err(format!("has more than {} KiB", MOST >> 10));
+        return Err(format!("exceeds {} KiB", MOST >> 10));
     }
     Ok(text.replace("\\n", "\n").lines().flat_map(|line| [line.trim(), "\n"]).collect())
 }
@@ -75,7 +75,7 @@ mod tests {
         let broken = RSA_KEY.replace("-----BEGIN RSA", "-----BEGIN RSA PRIVATE KEY Marked-Secret-");
         for text in [cut, &broken, RSA, "", "Marked-Secret"] {
             let why = key(text).unwrap_err();
-            assert!(!why.contains("Marked") && why.starts_with("holds "), "{why}");
+            assert!(!why.contains("Marked") && why.starts_with("contains "), "{why}");
         }
         assert!(
             key(include_str!("../../../tests/plugins/tls/encrypted.key")).unwrap_err().contains("passphrase")

@@ -1,4 +1,4 @@
-//! Who may be at the other end.
+//! Server certificate verifiers.
 
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
@@ -15,33 +15,33 @@ use std::sync::Arc;
 
 type Verifier = Arc<dyn ServerCertVerifier>;
 
-/// Whom a public authority knows.
+/// Trusts certificates issued by a public CA.
 pub(super) fn public(any_name: bool) -> Result<Verifier, String> {
     let roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
     Known::verifier(roots, Vec::new(), any_name)
 }
 
-/// Whom one of `named` knows, and these themselves.
+/// Trusts the certificates in `trusted` and those issued by them.
 pub(super) fn private(named: Vec<CertificateDer<'static>>, any_name: bool) -> Result<Verifier, String> {
     let mut roots = RootCertStore::empty();
-    // bundles have some that nobody can read, which says nothing against the others
+    // Bundles often contain unparsable certificates; ignore those.
     if let (0, _) = roots.add_parsable_certificates(named.iter().cloned()) {
-        return Err("holds no certificate that can be read".to_owned());
+        return Err("contains no certificate that can be parsed".to_owned());
     }
     Known::verifier(roots, named, any_name)
 }
 
-/// Everybody.
+/// Trusts any certificate.
 pub(super) fn any() -> Verifier {
     Arc::new(AnyCertificate)
 }
 
-/// Those of webpki, and two that it does not take.
+/// The webpki verifier, with two exceptions: directly trusted certificates, and optionally any name.
 #[derive(Debug)]
 struct Known {
     webpki: Arc<WebPkiServerVerifier>,
-    /// may be shown by a server, too: webpki refuses one that says that it is an authority's, which is what
-    /// `openssl req -x509` writes for a server that signs for itself
+    /// Also accepted as end-entity certificates. webpki rejects one marked as a CA, which is what
+    /// `openssl req -x509` generates for a self-signed server.
     named: Vec<CertificateDer<'static>>,
     any_name: bool,
 }
@@ -59,7 +59,7 @@ impl Known {
     }
 }
 
-/// Whether nothing but its issuer speaks against a certificate. webpki has looked at its dates before.
+/// Returns whether only the issuer is at fault. webpki has already checked the validity period.
 fn is_of_issuer(error: &Error) -> bool {
     match error {
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => true,
@@ -87,7 +87,7 @@ impl ServerCertVerifier for Known {
             judged => judged,
         };
         match judged {
-            // the name is what is looked at last
+            // The name is verified last.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if self.any_name => Ok(ServerCertVerified::assertion()),
@@ -118,11 +118,11 @@ impl ServerCertVerifier for Known {
     }
 }
 
-/// Accepts every certificate: secrecy on the wire, no proof of who is there.
+/// Accepts every certificate: encryption without authentication.
 ///
-/// Signatures are not looked at either. They would prove that the other end has the key of its certificate, which says
-/// nothing where any certificate will do; and to look at them one has to understand the certificate, which rustls refuses
-/// for version 1 (what `openssl x509 -req` writes), for short keys and for curves that it lacks.
+/// Signatures are not verified either. They would prove possession of the certificate's key, which is
+/// meaningless if any certificate is accepted. Verifying them also requires parsing the certificate, which
+/// rustls refuses for version 1 (the output of `openssl x509 -req`), short keys and unsupported curves.
 #[derive(Debug)]
 struct AnyCertificate;
 

@@ -14,8 +14,8 @@ pub(super) fn overloaded<W: World>(plugin: &Plugin<W>, text: &str) -> PluginErro
     PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned() }
 }
 
-/// A guest that gave up after it was refused something did so for want of a grant: the operator's to mend, and no
-/// fault of the plugin.
+/// Attributes a fault that follows a denied access to the missing grant. The operator must fix it; it does
+/// not count against the plugin.
 pub(super) fn for_want_of(refusal: &Refusal, failure: Failure) -> Failure {
     match failure {
         Failure::Plugin(PluginError::Fault {
@@ -27,12 +27,12 @@ pub(super) fn for_want_of(refusal: &Refusal, failure: Failure) -> Failure {
     }
 }
 
-/// The target did answer, and the guest had no time left to say what that means.
+/// Returns the error for a target that responded too late for the guest to evaluate the response.
 pub(super) fn too_late<W: World>(plugin: &Plugin<W>) -> PluginError {
-    overloaded(plugin, "too little time was left when the target had answered")
+    overloaded(plugin, "too little time was left after the target responded")
 }
 
-/// The instance could not be made.
+/// Classifies a failure to instantiate the guest.
 pub(super) fn cannot_begin<W: World>(plugin: &Plugin<W>, error: wasmtime::Error) -> PluginError {
     if error.is::<PoolConcurrencyLimitError>() {
         return overloaded(plugin, "the instance pool is exhausted");
@@ -40,11 +40,11 @@ pub(super) fn cannot_begin<W: World>(plugin: &Plugin<W>, error: wasmtime::Error)
     if error.is::<wasmtime::Trap>() || error.is::<OutOfCpu>() {
         return broke(plugin, error, String::new());
     }
-    // mapping memory failed, or the like: the host's trouble
+    // A host-side problem, such as a failed memory mapping.
     overloaded(plugin, &sanitize::one_line(&format!("{error:#}"), 256))
 }
 
-/// The guest, or a host function on its behalf, ended the call.
+/// Classifies a call aborted by the guest or by a host function.
 pub(super) fn broke<W: World>(plugin: &Plugin<W>, error: wasmtime::Error, said: String) -> PluginError {
     let name = plugin.name.to_string();
     if error.is::<OutOfCpu>() {

@@ -6,50 +6,50 @@ use crate::sandbox::probe_replay::Learnt;
 use crate::{HostCall, PluginError};
 use std::time::Duration;
 
-/// Why there is no answer.
+/// Reason why a call produced no result.
 pub(crate) enum Failure {
-    /// the time was up while the guest waited for the outside: the outside was slow
+    /// The deadline expired while the guest waited for I/O.
     OutsideTooSlow,
-    /// the same, and it was not the target of the check
+    /// The deadline expired while the guest waited for an endpoint other than the check's target.
     EndpointTooSlow,
-    /// the plugin, or the host on its behalf
+    /// The plugin, or a host function that it called, failed.
     Plugin(PluginError),
 }
 
-/// What a call used.
+/// Resources used by a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
-    /// time in which the guest computed, start of its instance included
+    /// Time spent executing the guest, including instantiation.
     pub computing: Duration,
-    /// bytes of linear memory of the instance when the call ended
+    /// Linear memory of the instance at the end of the call, in bytes.
     pub memory: u64,
-    /// bytes that went to the target and came from it
+    /// Bytes sent to and received from the target.
     pub traffic: u64,
-    /// connections and HTTP exchanges
+    /// Number of connections and HTTP requests.
     pub connections: u32,
 }
 
-/// How a call ended.
+/// Result and side effects of a call.
 pub(crate) struct Report<A> {
     pub(crate) result: Result<A, Failure>,
     pub(crate) took: Duration,
     pub(crate) trace: Vec<HostCall>,
-    /// given back for what was noted in it
+    /// The request's scope, with the accesses recorded during the call.
     pub(crate) reach: Reach,
-    /// measured when there is a tape
+    /// Measured only if there is a tape.
     pub(crate) cost: Cost,
-    /// what would have allowed the first thing that the guest asked for in vain
+    /// The line that would have allowed the first denied access.
     pub(crate) refused: Option<String>,
-    /// what it leaves for the calls after it
+    /// Update for the probe replay cache.
     pub(crate) learnt: Option<Learnt>,
-    /// a connection for the next one
+    /// Connection to pool for the next call.
     pub(crate) kept: Option<Kept>,
-    /// it began otherwise than was known, and has to be made again
+    /// The call deviated from the cached prefix and must be retried.
     pub(crate) otherwise: bool,
 }
 
 impl<A> Report<A> {
-    /// Of a call for which there was no instance.
+    /// Creates the report of a call that used no instance.
     pub(super) fn without_guest(result: Result<A, Failure>, took: Duration) -> Self {
         Self {
             result,

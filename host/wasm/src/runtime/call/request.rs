@@ -24,19 +24,20 @@ pub(crate) trait Export<W: World>: Sync {
         exports: &W::Exports,
     ) -> impl Future<Output = wasmtime::Result<Result<Self::Answer, Trouble>>> + Send;
 
-    /// The answer of a call before that had the same to judge. Leaves to the next call what that one left.
+    /// Returns the cached output of an earlier call that saw the same response, and pools the connection if
+    /// that call did.
     fn again(&self, _call: &mut CallState) -> Option<Self::Answer> {
         None
     }
 }
 
-/// A guest that returned, but not with an answer.
+/// Error of a guest that returned without a usable result.
 pub(crate) enum Trouble {
-    /// it says so itself
+    /// The guest reported a fault.
     Fault(types::Fault),
-    /// it answered more than fits
+    /// The output exceeds a limit.
     TooLarge(String),
-    /// it answered what cannot be right
+    /// The output is invalid.
     Wrong(String),
 }
 
@@ -46,29 +47,30 @@ impl From<types::Fault> for Trouble {
     }
 }
 
-/// What a call may reach and how long it may take.
+/// Access scope and limits of a call.
 pub(crate) struct Request {
     pub(crate) realm: Option<Box<str>>,
-    /// whose fault it may be when the plugin breaks
+    /// The caller to which faults are attributed.
     pub(crate) party: Party,
     pub(crate) reach: Reach,
     pub(crate) deadline: Duration,
-    /// instead of the manifest's CPU bound
+    /// Overrides the manifest's CPU limit.
     pub(crate) cpu: Option<Duration>,
-    /// with their secrets, for TLS; none where nobody can be reached
+    /// Settings including secrets, for TLS. `None` if the call has no network access.
     pub(crate) settings: Option<Arc<Settings>>,
-    /// secrets that the guest is not told, for its HTTP headers
+    /// Secrets hidden from the guest, for its HTTP headers.
     pub(crate) unsealed: Option<Box<Unsealed>>,
     pub(crate) trace: bool,
-    /// the call is recorded or replayed: it gets an instance of its own, is not counted, and quarantine lets it pass
+    /// Set if the call is recorded or replayed. Such a call gets its own instance, is not counted and
+    /// bypasses quarantine.
     pub(crate) tape: Option<Tape>,
-    /// with a tape: in an instance that serves more such calls
+    /// With a tape: whether the instance may be reused for other such calls.
     pub(crate) reuse: bool,
-    /// what is known of how it begins
+    /// State of the probe replay cache for this call.
     pub(crate) opening: Opening,
-    /// a connection that a call before has left to it
+    /// Connection pooled by an earlier call.
     pub(crate) kept: Option<Kept>,
-    /// what a check is asked
+    /// Input of a health check.
     pub(crate) question: Option<Question>,
 }
 
@@ -92,8 +94,8 @@ impl Request {
         }
     }
 
-    /// For `describe` and `validate`: nothing to reach, and more time than on the probing path, because the first
-    /// call of an interpreted guest starts its interpreter.
+    /// Creates a request for `describe` and `validate`: no external access, and more time than a probe gets
+    /// because the first call of an interpreted guest starts its interpreter.
     pub(crate) fn about() -> Self {
         Self { cpu: Some(Duration::from_millis(500)), ..Self::new(Reach::Nothing, Duration::from_secs(2)) }
     }

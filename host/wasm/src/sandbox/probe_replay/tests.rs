@@ -2,7 +2,7 @@ use super::*;
 use crate::bindings::since_v0_1_4::fetch::Response;
 use muster_core::plugin::Outcome;
 
-/// What is learnt of these moves, and whether each went well.
+/// Returns the prefix recorded from these calls, each paired with whether it succeeded.
 fn learnt(moves: Vec<(Move, bool)>) -> Option<String> {
     let mut opening = Opening::Heard(Heard::default());
     for (made, went_well) in moves {
@@ -58,7 +58,7 @@ fn beginning(on_kept: bool, moves: Vec<Move>) -> Arc<Known> {
     Arc::new(Known { beginning: Beginning { on_kept, moves }, judged: Mutex::default() })
 }
 
-/// An opening to which a target said `text`.
+/// Returns an executed prefix to which the target responded with `text`.
 fn made(known: &Arc<Known>, text: &str) -> Opening {
     let moves = &known.beginning.moves;
     let reply = |one: &Move| match one {
@@ -74,7 +74,6 @@ fn kept() -> Option<Kept> {
     Some(Kept::new(Connection::taped(), Arc::new([])))
 }
 
-/// The verdict on an answer that was judged before.
 fn again(mut opening: Opening) -> Option<Verdict> {
     opening.judged().map(|(verdict, _)| verdict)
 }
@@ -86,7 +85,7 @@ fn the_guest_gets_the_answers_in_order_and_only_to_what_it_asked() {
     assert!(matches!(connected, Ok(Some(Reply::Connected(Ok(_))))));
     let read = followed.reply(|one| matches!(one, Move::Read(9)));
     assert!(matches!(read, Ok(Some(Reply::Read(Ok(bytes)))) if bytes == b"a"));
-    assert!(matches!(followed.reply(|_| false), Ok(None)), "from here on the guest is by itself");
+    assert!(matches!(followed.reply(|_| false), Ok(None)), "the prefix is exhausted");
     assert!(made(&known(), "a").reply(|one| matches!(one, Move::Fetch(..))).is_err());
 }
 
@@ -102,7 +101,7 @@ fn an_answer_is_judged_once_unless_the_verdict_is_made_of_more() {
     assert_eq!(again(made(&known, "a")), None);
     judge(made(&known, "a")).unwrap();
     assert_eq!(again(made(&known, "a")), Some(verdict.clone()));
-    assert_eq!(again(made(&known, "b")), None, "another answer");
+    assert_eq!(again(made(&known, "b")), None, "a different response");
     let mut looked_elsewhere = made(&known, "b");
     looked_elsewhere.is_not_for_others();
     assert_eq!(judge(looked_elsewhere), None);
@@ -114,7 +113,7 @@ fn an_answer_is_judged_once_unless_the_verdict_is_made_of_more() {
     for answer in 0..MOST_JUDGED {
         judge(made(&known, &answer.to_string())).unwrap();
     }
-    assert_eq!(again(made(&known, "a")), None, "the oldest went");
+    assert_eq!(again(made(&known, "a")), None, "the oldest was evicted");
 }
 
 #[test]
@@ -137,12 +136,12 @@ fn who_begins_on_a_connection_that_was_left_is_known_by_it() {
     assert!(first.kept(&mut kept()).unwrap().is_some());
     first.hear(|| write("a"), true);
     first.hear(|| Move::Read(9), true);
-    let Some(Learnt::Opening(learnt)) = first.learnt() else { panic!("nothing is learnt") };
+    let Some(Learnt::Opening(learnt)) = first.learnt() else { panic!("no prefix was recorded") };
     assert_eq!((learnt.on_kept, learnt.moves.len()), (true, 2));
     let mut next = made(&beginning(true, learnt.moves), "a");
-    assert!(next.kept(&mut None).unwrap().is_some(), "the host has begun with it");
-    assert!(next.kept(&mut None).unwrap().is_none(), "there is one");
-    // who did not ask for it before the target spoke did something else
+    assert!(next.kept(&mut None).unwrap().is_some(), "the host used it for the prefix");
+    assert!(next.kept(&mut None).unwrap().is_none(), "there is only one");
+    // Requesting the pooled connection only after the prefix has run is a mismatch.
     assert!(made(&known(), "a").kept(&mut kept()).is_err());
     assert!(made(&known(), "a").kept(&mut None).unwrap().is_none());
 }
@@ -156,7 +155,7 @@ fn failures_long_answers_and_whole_http_answers_are_judged_each_time() {
         other => other,
     };
     assert_eq!(said(&[fetch()], &fetched()).unwrap().status, Some(200));
-    assert_eq!(said(&[whole(fetch())], &fetched()), None, "who gets the body may judge it");
+    assert_eq!(said(&[whole(fetch())], &fetched()), None, "the verdict may depend on the body");
     assert_eq!(said(&[Move::Connect(None)], &[Reply::Connected(Err(DialError::Refused))].into()), None);
     assert_eq!(said(&[Move::Read(9)], &[Reply::Read(Ok(vec![0; MOST_SAID + 1]))].into()), None);
 }
@@ -176,11 +175,11 @@ fn openings_are_known_by_settings_and_bounded() {
     assert!(knows(&numbered(0)) && !knows(&numbered(1)));
     assert!(
         matches!(openings.of(&settings, true), Opening::Heard(_)),
-        "with a connection they begin otherwise"
+        "a pooled connection has a separate prefix"
     );
     let many: Vec<_> = (1..=MOST).map(numbered).collect();
     many.iter().for_each(learn);
-    assert!(!knows(&settings), "forgotten with the others");
+    assert!(!knows(&settings), "the full cache was cleared");
     assert!(openings.give_up() && !openings.give_up());
     assert!(matches!(openings.of(&settings, false), Opening::None));
 }

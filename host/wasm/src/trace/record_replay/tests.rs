@@ -8,7 +8,7 @@ fn recorded() -> Vec<Step> {
     for number in 0..3_u32 {
         let Turn::Live(pending) = tape.turn::<Number>("host.remaining-ms", |_| json!({"n": number})).unwrap()
         else {
-            panic!("the host answers while it is recorded");
+            panic!("calls are live while recording");
         };
         tape.done(&pending, &Number::Ok(number * 10), Duration::from_micros(5));
     }
@@ -35,7 +35,7 @@ fn a_replay_that_asks_otherwise_names_the_step() {
     let tape = Tape::replay(recorded(), false, 7);
     ask(&tape, "host.remaining-ms", 0).unwrap();
     assert!(ask(&tape, "dial.connect", 1).is_err());
-    assert!(ask(&tape, "host.remaining-ms", 1).is_err(), "once off the script, always off");
+    assert!(ask(&tape, "host.remaining-ms", 1).is_err(), "a divergence is permanent");
     let diverged = tape.finish(true).1.unwrap();
     assert_eq!((diverged.step, diverged.found.as_str()), (2, "dial.connect {\"n\":1}"));
     assert_eq!(diverged.expected, "host.remaining-ms {\"n\":1}");
@@ -67,7 +67,7 @@ fn a_call_that_never_returned_does_not_return_again() {
 fn a_script_leaves_out_clocks_and_random_bytes_and_nothing_else() {
     let tape = Tape::script(recorded(), false, 7);
     ask(&tape, "host.remaining-ms", 0).unwrap();
-    assert!(ask(&tape, "wasi.random", 8).is_err(), "who asks has zeros ready");
+    assert!(ask(&tape, "wasi.random", 8).is_err(), "the caller falls back to zeros");
     assert_eq!(ask(&tape, "wasi.monotonic-clock", 0), Ok(1_000_000_000));
     assert_eq!(ask(&tape, "host.remaining-ms", 1), Ok(10));
     assert_eq!(tape.finish(false).1, None);

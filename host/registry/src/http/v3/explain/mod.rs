@@ -1,8 +1,8 @@
-//! `/v3/admin/muster/explain`: why an instance has the health it has, and why a subscriber sees the list it sees.
+//! `/v3/admin/muster/explain`: explains an instance's health and a subscriber's list.
 //!
-//! Only the responsible member has an instance's check history, and only a subscriber's member has the state of its filter.
-//! That member writes the explanation, so it is the same wherever it is requested. If it does not answer, this node returns
-//! its own view and names it in `missingMembers`.
+//! Only the responsible member has an instance's check history, and only a subscriber's member has the state
+//! of its filter. That member writes the explanation, so it is the same wherever it is requested. If it does
+//! not respond, this node returns its own view and names the member in `missingMembers`.
 
 mod views;
 
@@ -53,14 +53,13 @@ pub(crate) struct ListQuery {
     healthy_only: bool,
 }
 
-/// Adds the routes.
 pub(super) fn routes(table: &mut Table<'_>) {
     table.read(V3, GET, "/v3/admin/muster/explain", later!(instance));
     table.read(V3, GET, "/v3/admin/muster/explain/subscriber", later!(subscriber));
 }
 
-/// Why an instance has the health it has: every number of its check with where it comes from, the counts so far, the
-/// last verdicts, damping, the protection of its service, and what a list says of it in the end.
+/// Explains an instance's health: check parameters and their origins, recent verdicts, damping and the
+/// protection threshold.
 async fn instance(call: &Call<'_>) -> Outcome {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
@@ -73,7 +72,8 @@ async fn instance(call: &Call<'_>) -> Outcome {
         match ask_responsible(peers, &query, responsible).await {
             Ok((member, remote)) => (responsible, shown.value) = (Some(member), remote),
             Err(missing) => {
-                // This node's copies would pass for a check that has never run and a client that has fallen silent.
+                // This node's own values would look like a check that never ran and a client without
+                // heartbeats.
                 shown.value["probe"] = Value::Null;
                 shown.value["silentMillis"] = Value::Null;
                 shown.missing = missing;
@@ -85,10 +85,10 @@ async fn instance(call: &Call<'_>) -> Outcome {
     reply::data(&shown)
 }
 
-/// Fetches the explanation from `responsible`. The member that holds a connection is not known, so then all are asked.
+/// Fetches the explanation from `responsible`, or from all members if the holder of a connection is unknown.
 ///
 /// # Errors
-/// The members that might be responsible and did not answer; none if the connection is gone.
+/// Returns the candidates that did not respond; empty if the connection is gone.
 async fn ask_responsible(
     peers: &Peers,
     query: &InstanceQuery,
@@ -103,7 +103,7 @@ async fn ask_responsible(
     explanations.next().ok_or(missing)
 }
 
-/// Answers [`INSTANCE`].
+/// Handles [`INSTANCE`].
 pub(crate) async fn respond_instance(app: Arc<Services>, query: InstanceQuery) -> Option<MemberResponse> {
     Some(match explain_instance(&app, &query).await {
         Ok((found, _)) if !found.judged_here => Err("it considers another member responsible".into()),
@@ -124,7 +124,7 @@ async fn explain_instance(app: &Services, query: &InstanceQuery) -> Result<(Expl
     Ok((found, shown))
 }
 
-/// Why a subscriber sees what it sees, step by step.
+/// Explains a subscriber's list, step by step.
 async fn subscriber(call: &Call<'_>) -> Outcome {
     let (service, peers) = (forms::service(call)?, &call.app.peers);
     let ip = call.params.required("ip")?;
@@ -162,7 +162,7 @@ async fn subscriber(call: &Call<'_>) -> Outcome {
     reply::data(&Aggregated { value: shown, missing })
 }
 
-/// Answers [`SUBSCRIBER`].
+/// Handles [`SUBSCRIBER`].
 pub(crate) async fn respond_subscriber(app: Arc<Services>, query: ListQuery) -> Option<MemberResponse> {
     Some(to_response(explain_list(&app, &query).await))
 }
@@ -196,7 +196,7 @@ fn to_response(explanation: Result<Value, ApiError>) -> MemberResponse {
     match explanation {
         Ok(explanation) if fits_in_response(&explanation) => Ok(explanation),
         Ok(_) => Err("its explanation is too large for one response; ask it directly".into()),
-        Err(error) => Err(format!("it answered: {}", error.text())),
+        Err(error) => Err(format!("it returned an error: {}", error.text())),
     }
 }
 

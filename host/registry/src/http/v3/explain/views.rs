@@ -1,7 +1,4 @@
-//! The JSON of explanations.
-//!
-//! What is on a list is decided in one place, `muster_core::naming::ServiceSnapshot` and the filters behind
-//! [`crate::lists::Lists`]; here it is only described.
+//! JSON views of explanations. They only describe decisions made by `ServiceSnapshot` and the push filters.
 
 use crate::filters::{FilterExplained, How};
 use crate::http::error::ApiError;
@@ -15,7 +12,7 @@ use muster_core::naming::{
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// Each number of a profile with where it comes from; lengths of time in milliseconds.
+/// Renders each check parameter with its origin; durations are in milliseconds.
 fn numbers(found: &Explanation) -> Result<Value, ApiError> {
     let values = serde_json::to_value(found.profile).map_err(|error| ApiError::fault(&error))?;
     let with_source = |origin: &Origin| {
@@ -81,7 +78,7 @@ fn streak(streak: &Streak, clock: &Clock) -> Value {
     })
 }
 
-/// What the ordinary list of the service says of the instance, before a filter looks at who asks.
+/// Adds how the unfiltered list of the service shows the instance.
 pub(super) fn on_lists(
     shown: &mut Value,
     snapshot: &ServiceSnapshot,
@@ -127,11 +124,11 @@ pub(super) fn as_seen(snapshot: &ServiceSnapshot, query: &Query<'_>, explained: 
     })
 }
 
-/// Each instance with the step at which it was left out.
+/// Renders each instance with the step that excluded it.
 fn instances(snapshot: &ServiceSnapshot, explained: &ListExplained) -> Vec<Value> {
     let which = explained.filter.as_ref().and_then(|filter| filter.narrowed.which.as_deref());
     let protected = explained.shown.protected;
-    let mut place = 0_u32; // among those that the query finds
+    let mut place = 0_u32; // Index among the query's results.
     let one = |(instance, left_out): (&Arc<Instance>, &Option<Step>)| {
         let mut left_out = left_out.map(word);
         if left_out.is_none() {
@@ -195,7 +192,7 @@ fn filter(filter: &FilterExplained) -> Value {
     step
 }
 
-/// The words of the steps are part of the API.
+/// These names are part of the API.
 const fn word(step: Step) -> &'static str {
     match step {
         Step::Clusters => "clusters",
